@@ -13,7 +13,7 @@
 //! let health = Health::new();
 //! health.register(PubSubCheck::new(broker.clone()))?;
 //! health.start()?;
-//! assert!(health.run_now("pub-sub").await?.healthy());
+//! assert!(health.run_now("pub-sub").await?.is_healthy());
 //! # Ok(()) }
 //! ```
 

@@ -130,7 +130,7 @@ impl Replica {
     }
 
     fn fails(&self) -> bool {
-        !self.cluster.health.check_state("db").unwrap().healthy()
+        !self.cluster.health.check_state("db").unwrap().is_healthy()
     }
 }
 

@@ -38,7 +38,7 @@ pub async fn assert_run_unhealthy(check: impl Into<Registration>, words: &str) {
 /// Whether a run failed with `words` in its message. Asserts that the message has no password.
 pub fn failed_with(state: &CheckState, words: &str) -> bool {
     assert!(!state.message().contains(PASSWORD), "{state:?}");
-    !state.healthy() && state.message().contains(words)
+    !state.is_healthy() && state.message().contains(words)
 }
 
 #[track_caller]

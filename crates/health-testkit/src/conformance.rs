@@ -130,7 +130,7 @@ async fn one_connection_is_kept_until_the_check_is_dropped(check: Registration, 
     let monitored = Monitored::start(check);
     for _ in 0..RUNS {
         let state = monitored.run_now().await;
-        assert!(state.healthy(), "{state:?}");
+        assert!(state.is_healthy(), "{state:?}");
         assert_eq!(connections(port), 1, "the check keeps one connection");
     }
     monitored.stop().await;

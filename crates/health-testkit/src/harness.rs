@@ -280,7 +280,7 @@ pub async fn leaks_nothing(registration: impl Into<Registration>) {
             before = (descriptors(), resident_bytes());
         }
         let state = monitored.run_now().await;
-        if !state.healthy() {
+        if !state.is_healthy() {
             // On a busy machine the queue of a server may be full for a moment.
             failures += 1;
             assert!(failures <= runs / 100, "{state:?}");

@@ -136,7 +136,7 @@ impl Dependency for CheckedFile {
 pub async fn suspend_until_timeout(dependency: &impl Dependency, check: &Monitored, words: &str) {
     let begin = Instant::now();
     loop {
-        check.run_until("an answer", CheckState::healthy).await;
+        check.run_until("an answer", CheckState::is_healthy).await;
         dependency.suspend();
         let state = check.run_now().await;
         assert_eq!(state.cause(), Cause::Timeout, "{state:?}");
@@ -153,7 +153,7 @@ pub async fn recovers_from_hang(dependency: &impl Dependency, check: Registratio
     let check = Monitored::start(check.thresholds(1, 1).timeout(HANG_TIMEOUT));
     suspend_until_timeout(dependency, &check, "in time").await;
     dependency.resume();
-    check.run_until("recovery", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::is_healthy).await;
     check.stop().await;
 }
 
@@ -167,7 +167,7 @@ pub async fn recovers_from_kill(
         .map(|check| Monitored::start(check.into().thresholds(1, 1).timeout(KILL_TIMEOUT)))
         .collect();
     for check in &checks {
-        check.run_until("an answer", CheckState::healthy).await;
+        check.run_until("an answer", CheckState::is_healthy).await;
     }
     dependency.kill();
     // The first run finds a broken connection, and the second tries to open a new one.
@@ -178,7 +178,7 @@ pub async fn recovers_from_kill(
     }
     dependency.restart();
     for check in checks {
-        check.run_until("recovery", CheckState::healthy).await;
+        check.run_until("recovery", CheckState::is_healthy).await;
         check.stop().await;
     }
 }

@@ -80,6 +80,6 @@ pub fn verifies_the_server(
 /// Runs a check until it passes.
 pub async fn passes(check: impl Into<Registration>) {
     let monitored = Monitored::start(check.into().thresholds(1, 1));
-    monitored.run_until("a pass", CheckState::healthy).await;
+    monitored.run_until("a pass", CheckState::is_healthy).await;
     monitored.stop().await;
 }

@@ -45,13 +45,13 @@ async fn a_custom_check_follows_its_server() {
     });
     let monitored =
         Monitored::start(server::registration("echo", "an echo server", check).thresholds(1, 1));
-    assert!(monitored.run_now().await.healthy());
+    assert!(monitored.run_now().await.is_healthy());
 
     echo.abort();
     let _ = echo.await;
     let state = monitored.run_now().await;
     assert!(
-        !state.healthy() && state.message().contains("refused"),
+        !state.is_healthy() && state.message().contains("refused"),
         "{state:?}"
     );
 }

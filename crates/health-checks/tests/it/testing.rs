@@ -36,7 +36,7 @@ async fn no_order_of_faults_leaves_a_subscription() {
     let mut healthy = 0;
     for _ in 0..500 {
         let state = check.run_now().await;
-        healthy += u32::from(state.healthy());
+        healthy += u32::from(state.is_healthy());
         assert_eq!(broker.subscriptions(), 0);
     }
     assert!((1..499).contains(&healthy), "{healthy}");
@@ -56,14 +56,14 @@ async fn no_order_of_faults_leaves_more_than_a_key() {
     let mut healthy = 0;
     for _ in 0..500 {
         let state = check.run_now().await;
-        healthy += u32::from(state.healthy());
+        healthy += u32::from(state.is_healthy());
         assert!(store.keys().len() <= 1, "{:?}", store.keys());
     }
     assert!((1..499).contains(&healthy), "{healthy}");
     for faults in [store.on_put(), store.on_get(), store.on_delete()] {
         faults.always(Fault::None);
     }
-    assert!(check.run_now().await.healthy());
+    assert!(check.run_now().await.is_healthy());
     assert!(store.keys().is_empty());
     check.stop().await;
 }

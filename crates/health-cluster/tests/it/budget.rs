@@ -287,7 +287,7 @@ async fn each_failing_check_is_decided_on() {
     }
     sleep(DECISION_TIME).await;
     let report = a.health.report();
-    let failing = report.checks.iter().filter(|check| !check.healthy());
+    let failing = report.checks.iter().filter(|check| !check.is_healthy());
     let reasons: BTreeSet<_> = failing.map(|check| check.reason()).collect();
     assert_eq!(reasons, ["stuck".into()].into());
 }

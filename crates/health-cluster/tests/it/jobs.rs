@@ -59,7 +59,7 @@ async fn a_leader_without_a_job_hands_over_to_a_member_with_one_even_if_that_is_
         journal.add_job(&worker, "billing");
         for _ in 0..200 {
             sleep(LEASE / 10).await;
-            assert!(web_node.check_state("cluster").unwrap().healthy());
+            assert!(web_node.check_state("cluster").unwrap().is_healthy());
         }
         assert_eq!(worker.epoch(), Some(epoch + 1));
         assert_eq!(journal.entries(), ["worker starts"]);
@@ -83,7 +83,7 @@ async fn a_job_that_the_leader_lacks_degrades_all_members() {
     journal.add_job(&b, "billing");
     sleep(LEASE * 10).await;
     assert_eq!(b.epoch(), Some(epoch + 1));
-    assert!(web_node.check_state("cluster").unwrap().healthy());
+    assert!(web_node.check_state("cluster").unwrap().is_healthy());
 }
 
 #[tokio::test(start_paused = true)]
@@ -147,7 +147,10 @@ async fn a_planned_handover_waits_for_the_job() {
         sleep(ROUND * 2).await;
         let expected = ["a starts", "a returns", "b starts"];
         assert_eq!(journal.entries(), expected, "{cause}");
-        assert!(b_node.check_state("cluster").unwrap().healthy(), "{cause}");
+        assert!(
+            b_node.check_state("cluster").unwrap().is_healthy(),
+            "{cause}"
+        );
     }
 }
 

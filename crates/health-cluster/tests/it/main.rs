@@ -81,7 +81,7 @@ fn assert_degraded(health: &Health, message: &str) {
 #[track_caller]
 fn assert_healthy(health: &Health) {
     let check = health.check_state("cluster").unwrap();
-    assert!(check.healthy(), "{check:?}");
+    assert!(check.is_healthy(), "{check:?}");
 }
 
 /// Stops a node without leaving the cluster.

@@ -121,7 +121,10 @@ async fn a_member_without_a_listener_works_beside_one_with_it() {
     tokio::time::sleep(Duration::from_secs(30)).await;
     for health in [&a.health, &b] {
         let check = health.check_state("cluster").unwrap();
-        assert!(check.healthy() && check.message().is_empty(), "{check:?}");
+        assert!(
+            check.is_healthy() && check.message().is_empty(),
+            "{check:?}"
+        );
     }
     a.cluster.leave().await;
     crate::wait_for_leadership(&cluster).await;

@@ -51,5 +51,5 @@ async fn a_refusal_is_named_and_the_member_backs_off() {
     assert!(store.count("put") <= 20);
     store.set(Fault::None);
     sleep(Duration::from_secs(15)).await;
-    assert!(cluster.is_leader() && health.check_state("cluster").unwrap().healthy());
+    assert!(cluster.is_leader() && health.check_state("cluster").unwrap().is_healthy());
 }

@@ -139,7 +139,7 @@ fn check_change(check: &mut Entry, lifecycle: Lifecycle, now: Now) -> Option<Cha
         check.filter.skip();
         return None;
     }
-    if check.filter.is_new() && state.healthy() {
+    if check.filter.is_new() && state.is_healthy() {
         // The first healthy result only ends the wait for it.
         check.filter = FlapFilter::new(state.status);
     }

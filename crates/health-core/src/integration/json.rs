@@ -120,7 +120,7 @@ impl<'a> CheckJson<'a> {
         Self {
             name: None,
             status: check.status,
-            healthy: check.healthy(),
+            healthy: check.is_healthy(),
             // While a threshold holds the status, the latest message alone would contradict it.
             message: match check.confirmation {
                 Some(_) => check.reason(),

@@ -244,7 +244,7 @@ impl CheckState {
     }
 
     /// Returns whether the status is healthy. A degraded check is not healthy.
-    pub fn healthy(&self) -> bool {
+    pub fn is_healthy(&self) -> bool {
         self.status == CheckStatus::Healthy
     }
 
@@ -302,7 +302,7 @@ impl CheckState {
     /// Returns the [`reason`](Self::reason) if the check or its latest result is not healthy. Use it to list only what
     /// needs attention.
     pub fn problem(&self) -> Option<Cow<'_, str>> {
-        (!self.healthy() || self.confirmation.is_some()).then(|| self.reason())
+        (!self.is_healthy() || self.confirmation.is_some()).then(|| self.reason())
     }
 }
 

@@ -55,7 +55,7 @@ async fn eight_blocked_checks_do_not_stall_two_workers() {
     }
 
     gate.open();
-    until_async("all recover", || (0..8).all(|i| stuck(i).healthy())).await;
+    until_async("all recover", || (0..8).all(|i| stuck(i).is_healthy())).await;
     for meter in &meters {
         assert_eq!(meter.most_at_once(), 1);
     }
@@ -116,7 +116,7 @@ async fn a_check_that_blocks_in_poll_times_out() {
     assert_eq!((meter.runs(), meter.inside()), (1, 1));
 
     gate.open();
-    until_async("it recovers", || check(&health, "blocking").healthy()).await;
+    until_async("it recovers", || check(&health, "blocking").is_healthy()).await;
     assert_eq!(meter.most_at_once(), 1);
     while let Some(event) = events.next().await {
         if let health_core::EventKind::Probe { passing: true, .. } = event.kind {

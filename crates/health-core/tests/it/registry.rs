@@ -107,7 +107,7 @@ async fn replacing_a_check_drops_its_run_and_its_results() {
     sleep(secs(60)).await;
     assert_eq!(old.runs(), 2);
     new.assert_cadence("db", secs(1), 57);
-    assert!(check(&health, "db").healthy());
+    assert!(check(&health, "db").is_healthy());
     health.unregister("db").unwrap();
     sleep(secs(60)).await;
     assert_eq!(new.inside(), 0);

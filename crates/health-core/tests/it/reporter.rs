@@ -72,7 +72,7 @@ async fn reports_change_the_status() {
     // It needs no heartbeat, and `run_now` returns the latest state.
     sleep(secs(100_000)).await;
     assert_eq!(health.run_now("part").await.unwrap().runs(), state.runs());
-    assert!(check(&health, "part").healthy());
+    assert!(check(&health, "part").is_healthy());
 }
 
 #[tokio::test(start_paused = true)]
@@ -134,7 +134,7 @@ async fn a_reporter_without_a_heartbeat_is_unhealthy_until_the_next_one() {
     for _ in 0..10 {
         sleep(secs(9)).await;
         part.beat();
-        assert!(check(&health, "part").healthy());
+        assert!(check(&health, "part").is_healthy());
         assert!(health.verdict(Probe::Ready).passing);
     }
     let runs = check(&health, "part").runs();
@@ -175,10 +175,10 @@ async fn a_late_heartbeat_changes_the_report() {
     .await;
     assert_eq!(health.report().check("part").unwrap().cause(), Cause::Stale);
     part.beat();
-    assert!(check(&health, "part").healthy());
-    assert!(health.report().check("part").unwrap().healthy());
+    assert!(check(&health, "part").is_healthy());
+    assert!(health.report().check("part").unwrap().is_healthy());
     settle().await;
-    assert!(health.report().check("part").unwrap().healthy());
+    assert!(health.report().check("part").unwrap().is_healthy());
 }
 
 #[tokio::test(start_paused = true)]
@@ -230,7 +230,7 @@ async fn a_name_is_free_after_its_handle_was_dropped() {
     third.set_healthy();
     again.set_unhealthy("old handle");
     drop(again);
-    assert!(check(&health, "part").healthy());
+    assert!(check(&health, "part").is_healthy());
     assert_eq!(reporter().err(), taken());
     drop(third);
 }
@@ -254,7 +254,7 @@ async fn a_frozen_reporter_keeps_its_last_report() {
     sleep(ms(500)).await;
     part.freeze();
     sleep(secs(1000)).await;
-    assert!(check(&health, "migration").healthy());
+    assert!(check(&health, "migration").is_healthy());
     assert!(health.verdict(Probe::Ready).passing);
 
     // Freezing a stale reporter restores its last report.
@@ -284,7 +284,7 @@ fn reports_need_no_runtime_and_come_from_any_thread() {
         }
     });
     let state = check(&health, "part");
-    assert!(state.runs() == 8 * 1001 && state.healthy());
+    assert!(state.runs() == 8 * 1001 && state.is_healthy());
     drop(part);
     assert_eq!(check(&health, "part").status(), CheckStatus::Stopped);
 }
@@ -306,7 +306,7 @@ async fn a_report_without_expiry_survives_disabling() {
         health.disable(name).unwrap();
         assert_eq!(health.check_state(name).unwrap().cause(), Cause::Disabled);
         health.enable(name).unwrap();
-        assert!(health.check_state(name).unwrap().healthy(), "{name}");
+        assert!(health.check_state(name).unwrap().is_healthy(), "{name}");
     }
     assert!(health.verdict(Probe::Ready).passing);
     drop(part);

@@ -219,8 +219,8 @@ async fn run_now_returns_the_latest_result() {
         let healthy = turn % 2 == 1;
         manual.set(move || healthy.into());
         let state = health.run_now("db").await.unwrap();
-        assert_eq!(state.healthy(), healthy, "turn {turn}");
+        assert_eq!(state.is_healthy(), healthy, "turn {turn}");
         assert_eq!(health.verdict(Probe::Ready).passing, healthy);
-        assert_eq!(health.report().check("db").unwrap().healthy(), healthy);
+        assert_eq!(health.report().check("db").unwrap().is_healthy(), healthy);
     }
 }

@@ -88,7 +88,7 @@ async fn bad_checks_do_not_delay_the_others() {
     sleep(secs(65)).await;
     for (name, meter) in &good {
         meter.assert_cadence(name, secs(10), 4);
-        assert!(check(&health, name).healthy(), "{name}");
+        assert!(check(&health, name).is_healthy(), "{name}");
     }
     let mut running = 0;
     for name in &bad {

@@ -42,7 +42,7 @@ fn all_reads_show_that_a_result_is_stale() {
     });
     // The last run was at 10 s or later, and its result is valid for 31 s.
     later(20, || {
-        assert!(check(&health, "db").healthy());
+        assert!(check(&health, "db").is_healthy());
         assert!(health.verdict(Probe::Ready).passing);
         let report = health.report();
         assert_eq!(report.status, NodeStatus::Healthy);
@@ -201,7 +201,7 @@ async fn a_stale_reporter_emits_a_transition_and_recovers_with_one_report() {
         "the sweeper has updated the verdict"
     );
     part.set_healthy();
-    assert!(check(&health, "part").healthy());
+    assert!(check(&health, "part").is_healthy());
     assert!(health.verdict(Probe::Ready).passing);
     let mut transitions = Vec::new();
     while transitions.len() < 2 {
@@ -238,7 +238,7 @@ async fn a_reporter_with_timely_heartbeats_is_never_stale() {
             }
             let verdict = health.verdict(Probe::Ready);
             assert!(verdict.passing, "{ttl} ms, beat every {beat}: {now}");
-            assert!(check(&health, "part").healthy());
+            assert!(check(&health, "part").is_healthy());
             sleep(ms(1)).await;
         }
     }

@@ -252,7 +252,7 @@ async fn concurrent_changes_of_one_check() {
     health
         .register(check_fn("contested", |_| async {}).critical())
         .unwrap();
-    assert!(health.run_now("contested").await.unwrap().healthy());
+    assert!(health.run_now("contested").await.unwrap().is_healthy());
     assert_eq!(health.report().status, NodeStatus::Healthy);
     let metrics = tokio::runtime::Handle::current().metrics();
     until_async("only the sweeper and the check are left", || {

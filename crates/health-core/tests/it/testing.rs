@@ -11,7 +11,7 @@ async fn a_manual_check_follows_its_handle() {
     health.register(registration.interval(secs(15))).unwrap();
     health.start().unwrap();
     settle().await;
-    assert!(check(&health, "db").healthy());
+    assert!(check(&health, "db").is_healthy());
 
     handle.clone().set(Outcome::degraded("slow"));
     tokio::time::sleep(secs(20)).await;
@@ -23,5 +23,5 @@ async fn a_manual_check_follows_its_handle() {
 
     handle.set(true);
     tokio::time::sleep(secs(15)).await;
-    assert!(check(&health, "db").healthy());
+    assert!(check(&health, "db").is_healthy());
 }

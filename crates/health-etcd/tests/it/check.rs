@@ -100,7 +100,7 @@ async fn an_alarm_is_unhealthy_until_it_is_disarmed() {
         assert!(filled < 1000);
     }
     let state = monitored
-        .run_until("the alarm", |state| !state.healthy())
+        .run_until("the alarm", |state| !state.is_healthy())
         .await;
     assert_unhealthy(&state, "space quota");
     assert_eq!(detail(&state, "alarms"), "[\"NOSPACE\"]");
@@ -111,7 +111,7 @@ async fn an_alarm_is_unhealthy_until_it_is_disarmed() {
     options.with_member(raised.alarms()[0].member_id());
     filling.alarm(disarm, space, Some(options)).await.unwrap();
     monitored
-        .run_until("the end of the alarm", CheckState::healthy)
+        .run_until("the end of the alarm", CheckState::is_healthy)
         .await;
     monitored.stop().await;
 }
@@ -130,7 +130,9 @@ async fn a_member_without_a_quorum_is_unhealthy() {
 
     let monitored =
         Monitored::start(without_hysteresis(connect(&one)).timeout(Duration::from_secs(2)));
-    monitored.run_until("the quorum", CheckState::healthy).await;
+    monitored
+        .run_until("the quorum", CheckState::is_healthy)
+        .await;
     two.kill();
     monitored
         .run_until("the loss of the leader", |state| {
@@ -138,6 +140,8 @@ async fn a_member_without_a_quorum_is_unhealthy() {
         })
         .await;
     two.restart();
-    monitored.run_until("the quorum", CheckState::healthy).await;
+    monitored
+        .run_until("the quorum", CheckState::is_healthy)
+        .await;
     monitored.stop().await;
 }

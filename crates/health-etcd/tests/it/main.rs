@@ -76,6 +76,8 @@ async fn client(server: &Server) -> Client {
 async fn wait_for_leader(server: &Server) {
     let check = EtcdCheck::connect(&endpoint(server)).unwrap();
     let monitored = Monitored::start(check.thresholds(1, 1));
-    monitored.run_until("a leader", CheckState::healthy).await;
+    monitored
+        .run_until("a leader", CheckState::is_healthy)
+        .await;
     monitored.stop().await;
 }

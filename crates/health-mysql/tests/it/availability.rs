@@ -41,7 +41,9 @@ async fn a_galera_node_that_refuses_queries_is_unhealthy() {
             .query_drop("SET GLOBAL wsrep_reject_queries = NONE")
             .await
             .unwrap();
-        monitored.run_until("the node", CheckState::healthy).await;
+        monitored
+            .run_until("the node", CheckState::is_healthy)
+            .await;
         admin
             .query_drop(format!("SET GLOBAL {setting}"))
             .await
@@ -63,7 +65,7 @@ async fn a_primary_that_waits_for_a_semi_synchronous_replica_takes_no_writes() {
     let replica = start_replica(&primary).await;
     let mut on_primary = admin(primary.port).await;
     let monitored = Monitored::start(connect(primary.port).expect_writable().thresholds(1, 1));
-    monitored.run_until("writes", CheckState::healthy).await;
+    monitored.run_until("writes", CheckState::is_healthy).await;
     let enable = "SET GLOBAL rpl_semi_sync_master_timeout = 3600000, GLOBAL rpl_semi_sync_master_enabled = ON";
     on_primary.query_drop(enable).await.unwrap();
     assert_failed_with(&*monitored.run_now().await, "semi-synchronous");
@@ -71,7 +73,7 @@ async fn a_primary_that_waits_for_a_semi_synchronous_replica_takes_no_writes() {
     let enable = "STOP SLAVE; SET GLOBAL rpl_semi_sync_slave_enabled = ON; START SLAVE";
     admin(replica.port).await.query_drop(enable).await.unwrap();
     monitored
-        .run_until("the replica", CheckState::healthy)
+        .run_until("the replica", CheckState::is_healthy)
         .await;
 
     // A suspended replica stays connected.
@@ -83,6 +85,6 @@ async fn a_primary_that_waits_for_a_semi_synchronous_replica_takes_no_writes() {
         replica.resume();
     });
     written.unwrap();
-    monitored.run_until("writes", CheckState::healthy).await;
+    monitored.run_until("writes", CheckState::is_healthy).await;
     monitored.stop().await;
 }

@@ -80,7 +80,7 @@ async fn through_each_connection(server: &Server) {
     ];
     for check in pooled(&address("app", port), 1).into_iter().chain(own) {
         let state = result(check).await;
-        assert!(state.healthy(), "{state:?}");
+        assert!(state.is_healthy(), "{state:?}");
         assert_eq!(state.message(), "mysql responds");
         let details = state.details().unwrap();
         assert!(details["latency_ms"].as_f64().unwrap() > 0.0, "{details:?}");
@@ -139,7 +139,7 @@ async fn read_only(server: &Server) {
         admin.query_drop(set).await.unwrap();
         // Unhealthy after three failures, healthy after two successes.
         let state = monitored
-            .run_until("the setting", |state| state.healthy() == writable)
+            .run_until("the setting", |state| state.is_healthy() == writable)
             .await;
         if !writable {
             assert_failed_with(&state, "read_only is on");
@@ -153,7 +153,7 @@ async fn connections_run_out(server: &Server) {
     let port = server.port;
     let monitored = Monitored::start(connect(port).limits(0.5, 0.9));
     let state = monitored
-        .run_until("earlier connections to close", CheckState::healthy)
+        .run_until("earlier connections to close", CheckState::is_healthy)
         .await;
     assert_eq!(state.details().unwrap()["connections_limit"], 10);
 
@@ -165,7 +165,7 @@ async fn connections_run_out(server: &Server) {
         }
         // Connections of earlier tests may end meanwhile, which makes room for more.
         let late = result(connect(port)).await;
-        if !late.healthy() {
+        if !late.is_healthy() {
             break late;
         }
     };
@@ -186,7 +186,7 @@ async fn connections_run_out(server: &Server) {
     assert_failed_with(&state, "connections in use");
     drop(taken);
     monitored
-        .run_until("enough free connections", CheckState::healthy)
+        .run_until("enough free connections", CheckState::is_healthy)
         .await;
     monitored.stop().await;
 }
@@ -196,7 +196,7 @@ async fn details_through_each_pool(server: &Server) {
     for check in pooled(&address("watcher", server.port), 1) {
         let check = check.expect_writable().expect_role(DatabaseRole::Primary);
         let state = result(check.watch_connections()).await;
-        assert!(state.healthy(), "{state:?}");
+        assert!(state.is_healthy(), "{state:?}");
         let details = state.details().unwrap();
         assert_eq!(details["writable"], true);
         assert_eq!(details["role"], "primary");
@@ -216,7 +216,7 @@ async fn roles(primary: &Server) {
     ] {
         for expected in [DatabaseRole::Primary, DatabaseRole::Replica] {
             let state = result(watch(server, expected)).await;
-            assert_eq!(state.healthy(), expected == role, "{state:?}");
+            assert_eq!(state.is_healthy(), expected == role, "{state:?}");
             assert_eq!(state.details().unwrap()["role"], role.to_string());
         }
     }
@@ -228,7 +228,7 @@ async fn roles(primary: &Server) {
     let as_replica = watch(&replica, DatabaseRole::Replica);
     let monitored = Monitored::start(as_replica.thresholds(1, 1));
     let state = monitored.run_now().await;
-    assert!(state.healthy(), "{state:?}");
+    assert!(state.is_healthy(), "{state:?}");
     for (sql, words) in [
         ("STOP SLAVE", "replication has stopped"),
         (
@@ -249,7 +249,7 @@ async fn a_changed_password_is_noticed() {
     let server = mysql::start().await;
     let mut admin = mysql::admin(server.port).await;
     let check = Monitored::start(connect(server.port).thresholds(1, 1));
-    check.run_until("an answer", CheckState::healthy).await;
+    check.run_until("an answer", CheckState::is_healthy).await;
     let rotate = "ALTER USER app IDENTIFIED BY 'rotated'";
     admin.query_drop(rotate).await.unwrap();
     admin.disconnect().await.unwrap();

@@ -37,7 +37,7 @@ async fn any_client_gets_the_check_and_the_lag_sources() {
     let replica = start_replica(&primary).await;
     let check = MysqlCheck::new(source(&replica)).watch_connections();
     let state = result(check.expect_role(DatabaseRole::Replica)).await;
-    assert!(state.healthy(), "{state:?}");
+    assert!(state.is_healthy(), "{state:?}");
 
     let by_gtid = MysqlReplica::new("r", source(&replica)).primary(source(&primary));
     Polled::new("r", by_gtid).caught_up().await;

@@ -19,7 +19,7 @@ async fn a_silent_address_of_a_name_is_skipped() {
     let _silent = TcpListener::bind((Ipv6Addr::LOCALHOST, server.port));
     let url = address("app", server.port).replace("127.0.0.1", "localhost");
     let state = result(MysqlCheck::connect(&url).unwrap()).await;
-    assert!(CheckState::healthy(&state), "{state:?}");
+    assert!(CheckState::is_healthy(&state), "{state:?}");
     end(server);
 }
 

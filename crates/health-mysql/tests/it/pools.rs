@@ -26,7 +26,7 @@ pub(super) async fn exhausted_and_closed(server: &Server) {
     let state = check.run_until(EXHAUSTED, |state| failed_with(state, EXHAUSTED));
     assert_eq!(state.await.cause(), Cause::Timeout);
     drop(taken);
-    check.run_until("the pool", CheckState::healthy).await;
+    check.run_until("the pool", CheckState::is_healthy).await;
     pool.disconnect().await.unwrap();
     closed(check).await;
 
@@ -38,7 +38,7 @@ pub(super) async fn exhausted_and_closed(server: &Server) {
         .run_until(words, |state| state.message() == words)
         .await;
     drop(taken);
-    check.run_until("the pool", CheckState::healthy).await;
+    check.run_until("the pool", CheckState::is_healthy).await;
     pool.close().await;
     closed(check).await;
 }
@@ -56,7 +56,7 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
     let check = std::sync::Arc::new(MysqlCheck::new(native.clone()));
     // The first connection tells the check where the server is.
     let registration = || health_core::Registration::new("mysql", check.clone());
-    assert!(result(registration()).await.healthy());
+    assert!(result(registration()).await.is_healthy());
     let _taken = (
         native.get_conn().await.unwrap(),
         new.acquire().await.unwrap(),
@@ -86,8 +86,8 @@ async fn checks_log_out_before_they_close_a_connection() {
     let mut admin = mysql::admin(server.port).await;
     admin.query_drop("SET GLOBAL read_only = 1").await.unwrap();
     let renewed = Monitored::start(connect(server.port));
-    assert!(renewed.run_now().await.healthy());
-    assert!(renewed.run_after_a_minute().await.healthy());
+    assert!(renewed.run_now().await.is_healthy());
+    assert!(renewed.run_after_a_minute().await.is_healthy());
     renewed.stop().await;
     // A connection to a read-only server is closed, so that the next one follows a failover.
     for check in pooled(&address("app", server.port), 1) {
@@ -122,7 +122,7 @@ pub(super) async fn suspended(server: &Server) {
     // `mysql_async` does not report whether it is connecting.
     unanswered(server, &check, EXHAUSTED).await;
     server.resume();
-    check.run_until("recovery", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::is_healthy).await;
     let mut connection = pool.get_conn().await.unwrap();
     let two: Option<u8> = connection.query_first("SELECT 2").await.unwrap();
     assert_eq!(two, Some(2));
@@ -138,7 +138,7 @@ pub(super) async fn suspended(server: &Server) {
         .await
         .unwrap();
     assert_eq!(two, 2);
-    check.run_until("recovery", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::is_healthy).await;
     check.stop().await;
 }
 

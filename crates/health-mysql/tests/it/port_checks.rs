@@ -61,7 +61,7 @@ async fn probe() {
     let monitored = Monitored::start(TcpCheck::new(&endpoint));
     for _ in 0..PROBES {
         let state = monitored.run_now().await;
-        assert!(state.healthy(), "{state:?}");
+        assert!(state.is_healthy(), "{state:?}");
     }
     monitored.stop().await;
     // A few connections may be aborted if a busy machine stalls for 200 ms.

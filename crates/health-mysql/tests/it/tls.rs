@@ -98,7 +98,7 @@ async fn a_server_that_refuses_plain_text() {
         let url = format!("mysql://{user}:{PASSWORD}@{host}:{port}?{query}");
         let state = result(MysqlCheck::connect(&url).unwrap()).await;
         match expected {
-            Ok(()) => assert!(state.healthy(), "{url}: {state:?}"),
+            Ok(()) => assert!(state.is_healthy(), "{url}: {state:?}"),
             Err(words) => assert_failed_with(&state, words),
         }
         // A source that can query this server finds that it is a primary.

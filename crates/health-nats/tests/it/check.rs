@@ -100,7 +100,7 @@ async fn a_server_in_lame_duck_mode_is_degraded() {
     let server = start(&[]);
     let monitored = Monitored::start(without_hysteresis(connect(&server)));
     monitored
-        .run_until("a response", health_core::CheckState::healthy)
+        .run_until("a response", health_core::CheckState::is_healthy)
         .await;
     server.signal(Signal::USR2);
     let state = monitored
@@ -133,9 +133,9 @@ async fn a_server_at_its_limit_keeps_the_connection() {
     });
     let check = Monitored::start(connect(&server).thresholds(1, 1));
     check
-        .run_until("an answer", health_core::CheckState::healthy)
+        .run_until("an answer", health_core::CheckState::is_healthy)
         .await;
     let state = check.run_after_a_minute().await;
-    assert!(state.healthy(), "{state:?}");
+    assert!(state.is_healthy(), "{state:?}");
     check.stop().await;
 }

@@ -55,6 +55,8 @@ async fn jetstream_is_unhealthy_until_it_has_a_leader() {
     };
     assert_unhealthy(&state, words);
     let _peer = member(two, one);
-    monitored.run_until("a leader", CheckState::healthy).await;
+    monitored
+        .run_until("a leader", CheckState::is_healthy)
+        .await;
     monitored.stop().await;
 }

@@ -73,7 +73,7 @@ async fn read_only(server: &Server) {
         run(&admin, &alter).await;
         run(&admin, "SELECT pg_reload_conf()").await;
         let state = monitored
-            .run_until("the setting", |state| state.healthy() == is_writable)
+            .run_until("the setting", |state| state.is_healthy() == is_writable)
             .await;
         if !is_writable {
             assert_failed_with(&state, "default_transaction_read_only is on");
@@ -86,7 +86,7 @@ async fn connections_run_out(server: &Server) {
     let port = server.port;
     let monitored = Monitored::start(connect(port).limits(0.5, 0.9));
     let state = monitored.run_now().await;
-    assert!(state.healthy(), "{state:?}");
+    assert!(state.is_healthy(), "{state:?}");
     // Thirty, minus three that are reserved for superusers.
     assert_eq!(state.details().unwrap()["connections_limit"], 27);
 
@@ -97,7 +97,7 @@ async fn connections_run_out(server: &Server) {
         }
         // Connections of earlier tests may end meanwhile, which makes room for more.
         let state = result(connect(port)).await;
-        if !state.healthy() {
+        if !state.is_healthy() {
             break state;
         }
     };
@@ -120,7 +120,7 @@ async fn connections_run_out(server: &Server) {
     assert_failed_with(&state, "connections in use");
     drop(clients);
     monitored
-        .run_until("enough free connections", CheckState::healthy)
+        .run_until("enough free connections", CheckState::is_healthy)
         .await;
     monitored.stop().await;
 }
@@ -135,7 +135,7 @@ async fn roles(primary: &Server) {
     ] {
         for expected in [DatabaseRole::Primary, DatabaseRole::Replica] {
             let state = result(connect(server.port).expect_role(expected)).await;
-            assert_eq!(state.healthy(), expected == role, "{state:?}");
+            assert_eq!(state.is_healthy(), expected == role, "{state:?}");
             let details = state.details().unwrap();
             assert_eq!(details["role"], role.to_string());
             assert_eq!(details["writable"], is_writable);
@@ -147,7 +147,7 @@ async fn roles(primary: &Server) {
     assert_failed_with(&*monitored.run_now().await, "it is a replica");
     run(&postgres::admin(standby.port).await, "SELECT pg_promote()").await;
     monitored
-        .run_until("the promotion", CheckState::healthy)
+        .run_until("the promotion", CheckState::is_healthy)
         .await;
     monitored.stop().await;
 
@@ -184,7 +184,7 @@ async fn readiness_follows_a_critical_database_with_a_reason() {
         let is_early = ["failing 1 of 3: ", "failing 2 of 3: "]
             .iter()
             .any(|failing| reason.starts_with(failing));
-        reason.contains(words) && (!state.healthy() || is_early)
+        reason.contains(words) && (!state.is_healthy() || is_early)
     })
     .await;
     until_async("the end of readiness", || {
@@ -213,7 +213,7 @@ async fn a_server_that_hangs_is_not_mistaken_for_a_full_pool() {
     let state = result(PostgresCheck::new(pool)).await;
     server.resume();
     assert!(
-        !state.healthy() && !state.message().contains("pool"),
+        !state.is_healthy() && !state.message().contains("pool"),
         "{state:?}"
     );
     postgres::end(server);

@@ -42,7 +42,7 @@ async fn own_connection_to_a_server_that_hangs(server: &Server) {
         .run_until(words, |state| failed_with(state, words))
         .await;
     server.resume();
-    check.run_until("recovery", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::is_healthy).await;
     check.stop().await;
 }
 
@@ -59,7 +59,7 @@ async fn pools_to_a_server_that_hangs(server: &Server) {
     let row = client.query_one("SELECT 2", &[]).await.unwrap();
     assert_eq!(row.get::<_, i32>(0), 2);
     drop(client);
-    check.run_until("recovery", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::is_healthy).await;
     check.stop().await;
 
     let pool = sqlx(&address, 1);
@@ -69,7 +69,7 @@ async fn pools_to_a_server_that_hangs(server: &Server) {
     server.resume();
     let query = ::sqlx::query_scalar::<_, i32>("SELECT 2");
     assert_eq!(query.fetch_one(&pool).await.unwrap(), 2);
-    check.run_until("recovery", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::is_healthy).await;
     check.stop().await;
 }
 
@@ -79,7 +79,7 @@ async fn client_to_a_server_that_hangs(server: &Server) {
     run(&admin, "ALTER ROLE app SET log_statement = 'all'").await;
     let client = postgres::client(server.port).await;
     let check = watch(PostgresCheck::new(client.clone()));
-    check.run_until("an answer", CheckState::healthy).await;
+    check.run_until("an answer", CheckState::is_healthy).await;
     server.suspend();
     let queries_before = queries(server);
     let mut runs_before = 0;
@@ -89,7 +89,7 @@ async fn client_to_a_server_that_hangs(server: &Server) {
         runs_before = state.runs();
     }
     server.resume();
-    let state = check.run_until("recovery", CheckState::healthy).await;
+    let state = check.run_until("recovery", CheckState::is_healthy).await;
     // One query during the hang, and one in each run since.
     let runs = state.runs() - runs_before;
     let queries = queries(server) - queries_before;
@@ -125,7 +125,7 @@ async fn exhausted_and_closed_pools(server: &Server) {
     }
     drop(taken);
     for check in &checks {
-        check.run_until("the pool", CheckState::healthy).await;
+        check.run_until("the pool", CheckState::is_healthy).await;
     }
     deadpool.close();
     sqlx.close().await;
@@ -202,7 +202,7 @@ async fn killed(server: &mut Server) {
     }
     server.restart();
     for check in others {
-        check.run_until("recovery", CheckState::healthy).await;
+        check.run_until("recovery", CheckState::is_healthy).await;
         check.stop().await;
     }
     // A client does not reconnect.
@@ -254,9 +254,9 @@ async fn a_changed_password_is_noticed_and_a_limit_of_connections_is_not() {
     let server = postgres::start().await;
     let admin = postgres::admin(server.port).await;
     let check = Monitored::start(connect(server.port).thresholds(1, 1));
-    check.run_until("an answer", CheckState::healthy).await;
+    check.run_until("an answer", CheckState::is_healthy).await;
     run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
-    assert!(check.run_after_a_minute().await.healthy());
+    assert!(check.run_after_a_minute().await.is_healthy());
     assert!(server.log().contains("too many connections"));
     run(&admin, "ALTER ROLE app PASSWORD 'rotated'").await;
     let state = check.run_after_a_minute().await;

@@ -47,7 +47,7 @@ async fn connections_leave_a_standby_when_the_address_moves() {
         let check = Monitored::start(PostgresCheck::new(source).expect_writable());
         assert_failed_with(&*check.run_now().await, "does not accept writes");
         proxy.move_to(primary.port);
-        check.run_until("the primary", CheckState::healthy).await;
+        check.run_until("the primary", CheckState::is_healthy).await;
         check.stop().await;
     }
     postgres::end(standby);
@@ -74,7 +74,7 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
     let all_work = async || {
         retry(async || store.get(LEADER).await.ok()).await;
         retry(async || slots.poll().await.ok()).await;
-        check.run_until("the primary", CheckState::healthy).await;
+        check.run_until("the primary", CheckState::is_healthy).await;
     };
     all_work().await;
     for (attribute, role) in [("primary", Primary), ("standby", Replica)] {
@@ -102,7 +102,8 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
     all_work().await;
     let any = PostgresCheck::connect(&format!("{url}?target_session_attrs=prefer-standby"));
     let any = Monitored::start(any.unwrap());
-    any.run_until("the only server", CheckState::healthy).await;
+    any.run_until("the only server", CheckState::is_healthy)
+        .await;
     any.stop().await;
     store.put(LEADER, Some(&version), b"b").await.unwrap();
     check.stop().await;

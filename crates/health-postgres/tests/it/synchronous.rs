@@ -29,7 +29,7 @@ async fn commits_need_their_synchronous_standbys() {
                         .run_until(words, |state| failed_with(state, words))
                         .await
                 }
-                None => check.run_until("writes", CheckState::healthy).await,
+                None => check.run_until("writes", CheckState::is_healthy).await,
             };
         }
     };

@@ -54,7 +54,7 @@ async fn assert_each(address: &str, expected: Result<(), &str>) {
         .get("key")
         .await;
     for error in [
-        (!state.healthy()).then(|| state.message().to_owned()),
+        (!state.is_healthy()).then(|| state.message().to_owned()),
         lag.err().map(|error| error.to_string()),
         record.err().map(|error| error.to_string()),
     ] {

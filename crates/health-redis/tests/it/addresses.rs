@@ -35,7 +35,7 @@ fn a_silent_address_is_skipped() {
         block_on(async {
             let url = format!("redis://cache:{}", server.port);
             let state = result(RedisCheck::connect(&url).unwrap()).await;
-            assert!(state.healthy(), "{state:?}");
+            assert!(state.is_healthy(), "{state:?}");
             let broker = RedisPubSub::connect(&url).unwrap();
             let subscribed = tokio::time::timeout(WAIT_LIMIT, broker.subscribe("topic"));
             subscribed.await.unwrap().unwrap();

@@ -38,7 +38,9 @@ async fn roles_of_a_primary_and_its_replica() {
         Monitored::start(check.thresholds(1, 1))
     };
     let as_replica = expect(&replica, DatabaseRole::Replica);
-    let state = as_replica.run_until("the link", CheckState::healthy).await;
+    let state = as_replica
+        .run_until("the link", CheckState::is_healthy)
+        .await;
     assert_eq!(detail(&state, "role"), "\"replica\"");
 
     let as_primary = expect(&primary, DatabaseRole::Primary);
@@ -47,14 +49,14 @@ async fn roles_of_a_primary_and_its_replica() {
             detail(state, "connected_replicas") == "1"
         })
         .await;
-    assert!(state.healthy(), "{state:?}");
+    assert!(state.is_healthy(), "{state:?}");
 
     let wrong = result(connect(&replica).expect_role(DatabaseRole::Primary)).await;
     assert_unhealthy(&wrong, "is a replica where a primary is expected");
 
     primary.kill();
     let state = as_replica
-        .run_until("the loss of the link", |state| !state.healthy())
+        .run_until("the loss of the link", |state| !state.is_healthy())
         .await;
     assert_unhealthy(&state, "no link to its primary");
     as_replica.stop().await;
@@ -103,6 +105,8 @@ async fn a_server_that_loads_its_data_is_unhealthy_until_it_has() {
         "CONFIG SET key-load-delay 0",
     )
     .await;
-    monitored.run_until("the data", CheckState::healthy).await;
+    monitored
+        .run_until("the data", CheckState::is_healthy)
+        .await;
     monitored.stop().await;
 }

@@ -57,7 +57,7 @@ async fn always_passes(check: impl Into<Registration>) {
     let monitored = Monitored::start(check.into().thresholds(1, 1));
     for _ in 0..30 {
         let state = monitored.run_now().await;
-        assert!(state.healthy(), "{state:?}");
+        assert!(state.is_healthy(), "{state:?}");
     }
     monitored.stop().await;
 }
@@ -92,7 +92,9 @@ async fn the_checks_pass_on_a_sound_cluster_and_fail_with_a_dead_shard() {
         assert!(is_refused(&*monitored.run_now().await));
     }
     nodes[2].restart();
-    monitored.run_until("the shard", CheckState::healthy).await;
+    monitored
+        .run_until("the shard", CheckState::is_healthy)
+        .await;
     monitored.stop().await;
 }
 

@@ -31,11 +31,11 @@ fn pool(server: &Server, size: usize) -> deadpool_redis::Pool {
 async fn an_idle_connection_that_was_closed_is_replaced_within_the_next_run() {
     let mut server = start(&[]);
     let monitored = Monitored::start(connect(&server).thresholds(1, 1));
-    assert!(monitored.run_now().await.healthy());
+    assert!(monitored.run_now().await.is_healthy());
     server.kill();
     server.restart();
     let state = monitored.run_now().await;
-    assert!(state.healthy(), "{state:?}");
+    assert!(state.is_healthy(), "{state:?}");
     monitored.stop().await;
 }
 
@@ -58,7 +58,9 @@ async fn one_command_is_in_flight(command: &str, check: fn(MultiplexedConnection
     let shared = client.get_multiplexed_async_connection_with_config(&no_timeout);
     let check = check(shared.await.unwrap()).thresholds(1, 1);
     let monitored = Monitored::start(check.timeout(Duration::from_millis(200)));
-    monitored.run_until("an answer", CheckState::healthy).await;
+    monitored
+        .run_until("an answer", CheckState::is_healthy)
+        .await;
     let mut other = connection(&server).await;
     let () = execute(&mut other, "CONFIG RESETSTAT").await;
     server.suspend();
@@ -69,7 +71,9 @@ async fn one_command_is_in_flight(command: &str, check: fn(MultiplexedConnection
         runs = state.runs();
     }
     server.resume();
-    let state = monitored.run_until("recovery", CheckState::healthy).await;
+    let state = monitored
+        .run_until("recovery", CheckState::is_healthy)
+        .await;
     // One command during the hang, and one in each run since.
     let (since, sent) = (state.runs() - runs, calls(&mut other, command).await);
     assert!((1..=since + 1).contains(&sent), "{sent} in {since} runs");
@@ -119,7 +123,9 @@ async fn a_busy_pool_recovers_and_a_closed_one_is_unhealthy() {
         .run_until(words, |state| state.message() == words)
         .await;
     drop(taken);
-    monitored.run_until("the pool", CheckState::healthy).await;
+    monitored
+        .run_until("the pool", CheckState::is_healthy)
+        .await;
     pool.close();
     assert_unhealthy(&*monitored.run_now().await, "the pool is closed");
     monitored.stop().await;
@@ -130,7 +136,7 @@ async fn a_connection_that_is_refused_has_a_remedy_and_shows_no_password() {
     let server = start(&["--requirepass", "right"]);
     let at = |user: &str, port: u16| format!("redis://{user}127.0.0.1:{port}");
     let right = RedisCheck::connect(&at(":right@", server.port)).unwrap();
-    assert!(result(right).await.healthy());
+    assert!(result(right).await.is_healthy());
     let wrong = format!("{SECRET}:{SECRET}@");
     for (user, port, words) in [
         (wrong.as_str(), server.port, "rejected the login"),
@@ -165,9 +171,9 @@ async fn a_new_password_is_noticed_and_a_limit_of_clients_is_not() {
     let server = start(&[]);
     let mut admin = connection(&server).await;
     let check = Monitored::start(connect(&server).thresholds(1, 1));
-    check.run_until("an answer", CheckState::healthy).await;
+    check.run_until("an answer", CheckState::is_healthy).await;
     let () = execute(&mut admin, "CONFIG SET maxclients 1").await;
-    assert!(check.run_after_a_minute().await.healthy());
+    assert!(check.run_after_a_minute().await.is_healthy());
     let () = execute(&mut admin, "CONFIG SET maxclients 10 requirepass new").await;
     assert_unhealthy(&*check.run_after_a_minute().await, "NOAUTH");
     check.stop().await;

@@ -208,3 +208,11 @@ async fn settings_that_cannot_work_are_refused() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[tokio::test]
+async fn a_node_has_only_one_shutdown() {
+    let health = health_core::Health::new();
+    let _first = health_shutdown::Shutdown::new(&health).unwrap();
+    let error = health_shutdown::Shutdown::new(&health).unwrap_err();
+    assert!(matches!(error, health_shutdown::Error::AlreadyInstalled));
+}

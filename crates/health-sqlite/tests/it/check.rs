@@ -29,7 +29,7 @@ async fn database(path: &Path) -> SqliteConnection {
 
 #[track_caller]
 fn assert_state(state: &CheckState, is_healthy: bool, words: &str) {
-    assert_eq!(state.healthy(), is_healthy, "{state:?}");
+    assert_eq!(state.is_healthy(), is_healthy, "{state:?}");
     assert!(state.message().contains(words), "no {words:?}: {state:?}");
 }
 

@@ -27,7 +27,7 @@ async fn diesel_gets_the_check_and_the_lag_sources() {
             .watch_connections()
     };
     let state = result(check(&primary)).await;
-    assert!(state.healthy(), "{state:?}");
+    assert!(state.is_healthy(), "{state:?}");
     assert_failed_with(&*result(check(&standby)).await, "it is a replica");
 
     let slot = "SELECT pg_create_physical_replication_slot('backup', true)";
@@ -55,7 +55,7 @@ async fn the_check_recovers_from_a_hang_and_a_crash() {
     let check = Monitored::start(check.timeout(Duration::from_millis(500)));
     suspend_until_timeout(&server, &check, "in time").await;
     server.resume();
-    check.run_until("recovery", CheckState::healthy).await;
+    check.run_until("recovery", CheckState::is_healthy).await;
     check.stop().await;
 
     let check = PostgresCheck::new(connect(&server));

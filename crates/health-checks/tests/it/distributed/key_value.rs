@@ -161,7 +161,7 @@ async fn a_slow_value_is_healthy_within_the_limit() {
         store.on_put().always(Fault::Delay(delay));
         let check = KeyValueCheck::new(store.clone()).propagation(propagation);
         let state = result(check).await;
-        assert_eq!(state.healthy(), healthy, "{state:?}");
+        assert_eq!(state.is_healthy(), healthy, "{state:?}");
         assert_eq!(detail(&state, "looks"), looks, "{state:?}");
         assert!(store.keys().is_empty(), "{state:?}");
     }

@@ -30,11 +30,11 @@ async fn the_key_of_a_dropped_run_is_deleted_by_the_next_run() {
     let check = Monitored::start(registration.wrap(DropsRuns));
     for faults in [store.on_put(), store.on_get(), store.on_delete()] {
         faults.always(Fault::HangAfter);
-        assert!(!check.run_now().await.healthy());
+        assert!(!check.run_now().await.is_healthy());
         faults.always(Fault::None);
         assert!(store.keys().len() <= 1, "{:?}", store.keys());
         let state = check.run_now().await;
-        assert!(state.healthy(), "{state:?}");
+        assert!(state.is_healthy(), "{state:?}");
         assert!(store.keys().is_empty());
     }
     check.stop().await;
@@ -73,7 +73,7 @@ async fn keys_that_cannot_be_deleted_do_not_add_up() {
             assert_eq!(store.keys().len(), 1);
         }
         store.on_delete().always(Fault::None);
-        assert!(check.run_now().await.healthy());
+        assert!(check.run_now().await.is_healthy());
         assert!(store.keys().is_empty());
         check.stop().await;
     }
@@ -101,7 +101,7 @@ async fn a_store_that_hangs_is_a_timeout_in_each_run() {
         operation.always(Fault::None);
     }
     let state = check.run_now().await;
-    assert!(state.healthy(), "{state:?}");
+    assert!(state.is_healthy(), "{state:?}");
     assert!(store.keys().is_empty());
     check.stop().await;
 }

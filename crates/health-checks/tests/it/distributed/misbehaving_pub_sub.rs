@@ -139,7 +139,7 @@ async fn foreign_messages_are_ignored_and_counted() {
         all
     };
     let state = result(PubSubCheck::new(Misbehaving::new(noise))).await;
-    assert!(state.healthy(), "{state:?}");
+    assert!(state.is_healthy(), "{state:?}");
     assert_eq!(detail(&state, "foreign_messages"), 200);
 }
 

@@ -185,7 +185,7 @@ async fn it_recovers_and_keeps_a_history() {
     let check = Monitored::start(PubSubCheck::new(broker.clone()));
     for (healthy, failures) in [(true, 0), (false, 1), (false, 2), (true, 0)] {
         let state = check.run_now().await;
-        assert_eq!(state.healthy(), healthy, "{state:?}");
+        assert_eq!(state.is_healthy(), healthy, "{state:?}");
         assert_eq!(state.consecutive_failures(), failures);
         assert!(state.last_success().is_some());
         assert_eq!(detail(&state, "latency_ms").is_null(), !healthy);
@@ -199,7 +199,7 @@ async fn replicas_share_the_topic() {
     let checks = [(); 10].map(|()| Monitored::start(PubSubCheck::new(events.clone())));
     for check in &checks {
         let state = check.run_now().await;
-        assert!(state.healthy(), "{state:?}");
+        assert!(state.is_healthy(), "{state:?}");
     }
     for check in checks {
         check.stop().await;

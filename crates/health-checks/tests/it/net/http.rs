@@ -100,12 +100,14 @@ async fn a_server_that_hangs_and_resumes() {
     let server = nginx::plain(LOCATIONS);
     let check = Registration::from(http(server.port, "/ok"));
     let monitored = Monitored::start(check.timeout(SHORT));
-    monitored.run_until("health", CheckState::healthy).await;
+    monitored.run_until("health", CheckState::is_healthy).await;
     server.suspend();
     let timed_out = |state: &CheckState| state.cause() == Cause::Timeout;
     monitored.run_until("a timeout", timed_out).await;
     server.resume();
-    monitored.run_until("recovery", CheckState::healthy).await;
+    monitored
+        .run_until("recovery", CheckState::is_healthy)
+        .await;
     monitored.stop().await;
 }
 

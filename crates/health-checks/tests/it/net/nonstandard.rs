@@ -40,7 +40,7 @@ const HEADS: [&str; 19] = [
 async fn accepts(port: u16) -> bool {
     let check = HttpCheck::new(&format!("http://127.0.0.1:{port}/"));
     let state = run_once(check.body_contains("ok")).await;
-    state.healthy()
+    state.is_healthy()
 }
 
 /// The first of `answers` for which the check is not healthy.

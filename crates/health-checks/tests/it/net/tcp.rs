@@ -109,7 +109,9 @@ async fn a_port_that_drops_packets_times_out_and_recovers() {
         .await;
     assert_eq!(state.cause(), health_core::model::Cause::Timeout);
     full.drain();
-    monitored.run_until("recovery", CheckState::healthy).await;
+    monitored
+        .run_until("recovery", CheckState::is_healthy)
+        .await;
     monitored.stop().await;
 }
 

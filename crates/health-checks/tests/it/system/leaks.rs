@@ -46,7 +46,7 @@ fn checks_leave_the_limit_of_open_files_alone() {
             };
             setrlimit(Resource::Nofile, limit).unwrap();
             for registration in all() {
-                assert!(block_on(result(registration)).healthy());
+                assert!(block_on(result(registration)).is_healthy());
             }
             assert_eq!(getrlimit(Resource::Nofile), limit);
         },

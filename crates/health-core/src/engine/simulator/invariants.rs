@@ -36,7 +36,7 @@ impl Schedule {
             let expected = self.expected(model, &state);
             assert_eq!(state.counted, expected.is_some(), "{name}: {state:?}");
             let status = expected.and_then(|expected| expected.status);
-            assert!(!state.healthy() || status == Some(Status::Healthy));
+            assert!(!state.is_healthy() || status == Some(Status::Healthy));
             if model.enabled && model.is_valid(self.now) {
                 assert!(status.is_some(), "{name} has a valid result: {state:?}");
                 let is_raw = status == state.raw;

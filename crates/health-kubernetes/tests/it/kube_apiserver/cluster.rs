@@ -41,7 +41,7 @@ impl Pod {
     }
 
     fn is_healthy(&self) -> bool {
-        self.health.check_state("cluster").unwrap().healthy()
+        self.health.check_state("cluster").unwrap().is_healthy()
     }
 
     async fn wait_until_leader(&self) {
