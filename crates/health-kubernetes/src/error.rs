@@ -76,12 +76,15 @@ mod tests {
                 namespace: "shop",
             };
             let status = Status::failure("exceeded quota", reason).with_code(code);
-            let error = format!("{:?}", access.explain(kube::Error::Api(status.boxed())));
-            let quote = format!("{code}: exceeded quota\"");
-            assert!(
-                error.starts_with(expected) && (expected == "Conflict" || error.contains(&quote)),
-                "{verb} {code}: {error}"
-            );
+            let error = access.explain(kube::Error::Api(status.boxed()));
+            let kind = match error {
+                StoreError::Conflict => "Conflict",
+                StoreError::Refused(_) => "Refused",
+                _ => "Unavailable",
+            };
+            assert_eq!(kind, expected, "{verb} {code}");
+            let quotes = format!("{error:?}").contains(&format!("{code}: exceeded quota"));
+            assert!(quotes || kind == "Conflict", "{verb} {code}: {error:?}");
         }
     }
 }

@@ -199,7 +199,7 @@ async fn settings_that_cannot_work_are_refused() {
             other().drain_delay(secs(20)).install().err(),
             "delay of 20s",
         ),
-        (other().install().err(), "`shutdown`"),
+        (other().install().err(), "already has a `Shutdown`"),
     ] {
         let error = error.unwrap();
         // `main` prints its error with `Debug`.
@@ -207,12 +207,4 @@ async fn settings_that_cannot_work_are_refused() {
         let error = error.to_string();
         assert!(error.contains(expected), "{error}");
     }
-}
-
-#[tokio::test]
-async fn a_node_has_only_one_shutdown() {
-    let health = health_core::Health::new();
-    let _first = health_shutdown::Shutdown::new(&health).unwrap();
-    let error = health_shutdown::Shutdown::new(&health).unwrap_err();
-    assert!(matches!(error, health_shutdown::Error::AlreadyInstalled));
 }
