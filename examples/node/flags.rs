@@ -107,7 +107,7 @@ Examples:
   node --file-check key=/tmp/key:live           # missing: /live is 503
   node --file-check warm=/tmp/warm:startup      # missing: so is /startup
   node --apply-time 3s                          # /health/ui: a lag that grows
-  node --checks 1000 --interval 200ms --log json
+  node --checks 100 --interval 200ms --log json
   node --listen unix:/tmp/node.sock
       curl -i --unix-socket /tmp/node.sock http://localhost/health
   node --token-file /tmp/token

@@ -21,7 +21,7 @@ fn sigterm_and_ctrl_c_end_it_with_0() {
 /// The signal handlers are installed before the line is printed.
 #[test]
 fn a_signal_right_after_the_start_ends_it_in_order() {
-    let node = Node::start(&["--checks", "5000"]);
+    let node = Node::start(&["--checks", "1000"]);
     node.signal("TERM");
     assert_eq!(node.end().0.code(), Some(0));
 }

@@ -23,6 +23,8 @@ fn a_thousand_checks_are_searched_and_filtered() {
         browser
             .until("document.querySelectorAll('.check').length === 1003")
             .await;
+        let failing = "[...document.querySelectorAll('.check')].filter((row) => row.textContent.includes('missing'))";
+        browser.until(&format!("{failing}.length === 2")).await;
         let visible = "document.querySelectorAll('.check:not([hidden])').length";
         let search = async |text: &str| {
             let set = "(() => { const it = document.getElementById('search'); it.value = TEXT; \
