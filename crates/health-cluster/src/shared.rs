@@ -293,6 +293,7 @@ impl Shared {
     }
 
     /// Records an action in the audit log. Never blocks or fails.
+    #[cfg(any(feature = "admin", feature = "config", feature = "recovery"))]
     pub(crate) fn audit(&self, who: &str, what: &str, result: &str) {
         let [who, what, result] = [who, what, result].map(|text| self.redaction.line(text));
         tracing::info!(target: "health::audit", who, what, result, "audit");
