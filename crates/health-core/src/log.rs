@@ -73,7 +73,7 @@ fn write_check(change: &Change, check: &str, to: CheckStatus, cause: Cause) {
 }
 
 fn write_probe(change: &Change, probe: Probe, from: NodeStatus, to: NodeStatus) {
-    use NodeStatus::{Degraded, Healthy, Maintenance, Starting, Stopping};
+    use NodeStatus::{Degraded, Healthy, Maintenance, Starting, Stopping, Unhealthy};
     let reason = change.reason.as_deref();
     match (probe, from, to) {
         (Probe::Ready, _, Stopping) => info!("shutting down"),
@@ -83,6 +83,7 @@ fn write_probe(change: &Change, probe: Probe, from: NodeStatus, to: NodeStatus) 
         (Probe::Ready, ..) => warn!(reason, "not ready"),
         (Probe::Live, _, Healthy) => info!("liveness recovered"),
         (Probe::Live, ..) => error!(reason, "liveness is failing"),
+        (_, Unhealthy, Degraded) => info!(reason, "the node is still degraded"),
         (_, _, Degraded) => warn!(reason, "the node is degraded"),
         (_, Degraded, Healthy) => info!("the node is healthy again"),
         // The line about readiness or about the check says the same.

@@ -26,6 +26,8 @@ pub(crate) fn spawn(
         gate.try_open();
     }
     gate.add_task();
+    let line = format!("waiting for the startup task `{name}`");
+    shutdown.log.write(move || tracing::info!("{line}"));
     let succeeded = CancellationToken::new();
     let previous = shutdown.startup().replace(succeeded.clone());
     let work = catch_panic(|| async {

@@ -15,6 +15,7 @@ use super::effect::Effect;
 use super::entry::{Counts, Entry};
 use super::flap_filter::FlapFilter;
 use super::judge::{Scope, members};
+use super::node::Node;
 
 /// How many changes the timeline keeps.
 const MAX_TIMELINE: usize = 200;
@@ -48,7 +49,7 @@ impl Engine {
         let (spec, cause) = (check.state.spec(), check.state.cause);
         let is_logged_by_owner =
             spec.logs_own_results && cause == Cause::Reported && spec.impact != Impact::Critical;
-        match check_change(check, self.node.lifecycle, now) {
+        match check_change(check, &self.node, now) {
             Some(change) if is_logged_by_owner => _ = self.add_to_timeline(change),
             Some(change) => self.tell(change),
             None => {}
@@ -128,10 +129,12 @@ impl Engine {
 }
 
 /// The change of a check that is to be told now, if any.
-fn check_change(check: &mut Entry, lifecycle: Lifecycle, now: Now) -> Option<Change> {
+fn check_change(check: &mut Entry, node: &Node, now: Now) -> Option<Change> {
     let state = &check.state;
-    let ends_with_node = match lifecycle {
-        Lifecycle::Starting | Lifecycle::Running => false,
+    let ends_with_node = match node.lifecycle {
+        // A `main` that fails early drops its reporters. If the node starts after all, they are told then.
+        Lifecycle::Starting => !node.checks_started && state.cause == Cause::Dropped,
+        Lifecycle::Running => false,
         Lifecycle::Stopping => state.cause == Cause::Dropped,
         Lifecycle::Stopped => true,
     };
@@ -150,8 +153,9 @@ fn check_change(check: &mut Entry, lifecycle: Lifecycle, now: Now) -> Option<Cha
         to: state.status,
         cause: state.cause,
     };
+    let error = check.error().filter(|error| !state.message.contains(error));
     Some(Change {
-        error: check.error().map(str::to_owned),
+        error: error.map(str::to_owned),
         ..Change::new(subject, state.problem().map(Into::into), count, now.wall)
     })
 }

@@ -62,7 +62,7 @@ async fn changes_are_logged_at_once_in_their_order_and_with_their_reasons() {
     health.run_now("loop").await.unwrap();
     let expected = [
         "check is degraded check=loop reason=slow",
-        "the node is degraded reason=1 of 1 check not healthy: loop",
+        "the node is still degraded reason=1 of 1 check not healthy: loop",
         "became ready",
         "liveness recovered",
     ];
@@ -136,6 +136,17 @@ async fn a_pending_first_result_is_logged_only_if_it_is_late_or_ends_readiness()
     let _late = health.register_reporter(ReporterSpec::new("late").critical());
     let unready = "no longer ready reason=starting: waiting for late";
     assert_eq!(lines(), [unready]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reporter_that_is_dropped_before_the_start_is_logged_only_if_the_node_starts() {
+    let log = Log::default();
+    let (_capture, mut lines) = (log.capture(), follow(&log));
+    let health = Health::new();
+    drop(health.register_reporter(ReporterSpec::new("ingest")));
+    assert_eq!(lines(), [""; 0]);
+    health.start().unwrap();
+    assert!(lines()[0].starts_with("check has stopped check=ingest"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -91,7 +91,8 @@ mod connector {
             .max_lifetime(None)
             .idle_timeout(None)
             .acquire_timeout(ACQUIRE_TIMEOUT)
-            .connect_lazy_with((*options).clone());
+            // sqlx would log each slow query of ours with its whole text.
+            .connect_lazy_with((*options).clone().disable_statement_logging());
         Ok(temporary.acquire().await?.detach())
     }
 
