@@ -15,6 +15,7 @@ pub enum Error {
     InvalidName(String),
     /// An option of a check or reporter is not allowed.
     #[error("check `{check}`: {problem}")]
+    #[non_exhaustive]
     InvalidOption {
         /// The check or reporter.
         check: String,
@@ -31,6 +32,7 @@ pub enum Error {
     #[error(
         "group `{group}` lists the check `{check}`, which is not registered; register it first"
     )]
+    #[non_exhaustive]
     UnknownMember {
         /// The group.
         group: String,

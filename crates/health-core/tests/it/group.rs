@@ -83,13 +83,11 @@ async fn by_tag_and_by_list() {
     // A group that is added later counts the present results.
     health.register_group(Group::tagged("late", "db")).unwrap();
     assert_eq!(verdict(&health, "late"), NodeStatus::Unhealthy);
-    assert_eq!(
-        health.register_group(Group::listed("later", ["unknown"])),
-        Err(Error::UnknownMember {
-            group: "later".into(),
-            check: "unknown".into()
-        })
-    );
+    let refused = health.register_group(Group::listed("later", ["unknown"]));
+    let Err(Error::UnknownMember { group, check, .. }) = refused else {
+        panic!("{refused:?}");
+    };
+    assert_eq!([group, check], ["later", "unknown"]);
     assert!(health.group_verdict("later").is_none());
 }
 

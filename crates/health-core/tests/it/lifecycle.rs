@@ -261,11 +261,11 @@ fn errors_of_start() {
         .unwrap();
     assert_eq!(health.start(), Err(Error::NoRuntime));
     crate::support::paused_runtime().block_on(async {
-        let unknown = Error::UnknownMember {
-            group: "g".into(),
-            check: "unknown".into(),
+        let refused = health.start();
+        let Err(Error::UnknownMember { group, check, .. }) = refused else {
+            panic!("{refused:?}");
         };
-        assert_eq!(health.start(), Err(unknown));
+        assert_eq!([group, check], ["g", "unknown"]);
         assert_eq!(health.lifecycle(), Lifecycle::Starting);
         health.register(check_fn("unknown", |_| async {})).unwrap();
         health.start().unwrap();
