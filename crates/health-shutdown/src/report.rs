@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use health_core::Health;
+use health_core::integration::json::Timestamp;
 use health_core::model::Phase;
 use serde::{Serialize, Serializer};
 use tokio::task::AbortHandle;
@@ -454,7 +455,7 @@ impl fmt::Display for DisplayDuration {
 }
 
 fn timestamp<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(&humantime::format_rfc3339_millis(*time))
+    Timestamp(*time).serialize(serializer)
 }
 
 fn millis<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
