@@ -180,7 +180,11 @@ pub(crate) fn listen(signals: Signals, shutdown: &Arc<Inner>) -> io::Result<()> 
     // Locked first, so that a pending signal finds this listener.
     let mut listeners = listeners();
     install_handlers(&signals)?;
-    let is_released = |listener: &mut Listener| listener.shutdown.strong_count() == 0;
+    // A shutdown that has ended after a signal would take the next Ctrl-C for a second one.
+    let is_released = |listener: &mut Listener| {
+        let shutdown = listener.shutdown.upgrade();
+        shutdown.is_none_or(|shutdown| shutdown.ended.initialized())
+    };
     let released: Vec<_> = listeners.extract_if(.., is_released).collect();
     listeners.push(Listener {
         state: SignalState::new(signals),

@@ -262,6 +262,22 @@ fn a_signal_between_two_starts_is_not_lost() {
 }
 
 #[test]
+fn a_service_that_starts_again_after_a_signal_shuts_down_gracefully_on_ctrl_c() {
+    assert_child_exit(SURVIVED, "", || {
+        runtime().block_on(async {
+            let first = short(&Health::new());
+            raise_sigterm();
+            assert_eq!(first.run().await.exit_code(), 0);
+            let second = short(&Health::new());
+            // After 500 ms a SIGINT is no longer part of the first request.
+            thread::sleep(secs(1));
+            signal_hook::low_level::raise(signal_hook::consts::SIGINT).unwrap();
+            assert_eq!(second.run().await.exit_code(), 0);
+        });
+    });
+}
+
+#[test]
 fn a_repeated_sigterm_is_ignored_before_and_after_exit_process() {
     assert_child_exit(124, "a destructor or a blocked thread", || {
         let report = runtime().block_on(async {
