@@ -212,7 +212,8 @@ impl StepReport {
         let (Reason::Worker(text) | Reason::Server(text)) = reason else {
             return false;
         };
-        self.task.is_some()
+        let is_named = self.task.is_some() && text.contains(&format!("`{}`", self.name));
+        is_named
             && self
                 .error
                 .as_ref()

@@ -73,3 +73,18 @@ async fn a_server_that_ends_early_is_the_reason_for_the_shutdown() {
         assert_eq!(report.reason, Reason::Server(reason));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn two_servers_that_fail_with_the_same_error_are_both_reported() {
+    let shutdown = running().1.install().unwrap();
+    for name in ["api", "admin"] {
+        let server = |_stop| async { Err(std::io::Error::other("too many open files")) };
+        shutdown.spawn_server(name, server).unwrap();
+    }
+    let text = shutdown.run().await.to_string();
+    let summary = text.lines().next().unwrap();
+    assert!(
+        summary.contains("api") && summary.contains("admin"),
+        "{text}"
+    );
+}
