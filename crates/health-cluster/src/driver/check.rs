@@ -54,6 +54,8 @@ impl<'a> ClusterCheck<'a> {
         let is_logged = std::mem::replace(&mut self.status, outcome.status()) != outcome.status();
         if is_logged {
             outcome.message().clone_into(&mut state.logged_reason);
+        } else if state.logged_reason != outcome.message() {
+            state.logged_reason.clear();
         }
         drop(state);
         match job_error {

@@ -137,3 +137,21 @@ async fn a_takeover_says_that_a_round_was_interrupted() {
         &["took over", "import", "started at 20"],
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_fault_that_returns_is_logged_while_another_problem_degrades_the_check() {
+    let log = Log::default();
+    let _captured = log.capture();
+    let (health, store) = (node("a"), MemoryStore::new());
+    let cluster = builder(&health).size(3).join(store.clone()).await.unwrap();
+    sleep(LEASE * 3).await;
+    let job = Job::every("mail", LEASE * 100, |_| async { Err("no route".into()) });
+    cluster.spawn_job(job.timeout(LEASE)).unwrap();
+    let (_second_node, second) = join("b", &store).await;
+    sleep(LEASE * 5).await;
+    second.leave().await;
+    sleep(LEASE * 5).await;
+    let mut opened = log.lines_with("opened an incident");
+    opened.retain(|line| line.contains(health_cluster::Incident::QUORUM));
+    assert_eq!(opened.len(), 1, "{}", log.text());
+}
