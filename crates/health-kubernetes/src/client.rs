@@ -2,6 +2,7 @@
 
 use health_checks::{InvalidSettings, tls};
 use health_core::integration::error_chain;
+use kube::config::KubeconfigError;
 use kube::{Client, Config};
 
 /// Creates a client from `KUBECONFIG` or `~/.kube/config`, or else from the pod's service account. Sends no request.
@@ -34,5 +35,28 @@ pub async fn infer_client() -> Result<Client, InvalidSettings> {
 }
 
 fn invalid(error: &(dyn std::error::Error + 'static)) -> InvalidSettings {
-    InvalidSettings::new("kubernetes", error_chain(error))
+    let cause = error.source().and_then(|source| source.downcast_ref());
+    let problem = match cause.or(error.downcast_ref()) {
+        // The parser quotes the lines around the mistake, which may hold a token.
+        Some(KubeconfigError::Parse(_)) => "the kubeconfig cannot be parsed".to_owned(),
+        _ => error_chain(error),
+    };
+    InvalidSettings::new("kubernetes", problem)
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::config::Kubeconfig;
+
+    use super::invalid;
+
+    #[test]
+    fn a_malformed_kubeconfig_is_not_quoted() {
+        let yaml = "users:\n- name: ann\n  user:\n    token: hunter2\n   namespace: [\n";
+        let text = invalid(&Kubeconfig::from_yaml(yaml).unwrap_err()).to_string();
+        assert!(
+            text.contains("kubeconfig") && !text.contains("hunter2"),
+            "{text}"
+        );
+    }
 }
