@@ -2,6 +2,7 @@
 //!
 //! Positions are indices of the log, and the epoch is the term. No other node is queried.
 
+use std::fmt;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -43,14 +44,12 @@ use crate::measure::source::{Expected, FollowerReading, LagSource, Readings, Sou
 /// # })?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-#[derive(Debug)]
 pub struct OpenraftLeader<NID: NodeId, N: Node> {
     metrics: Mutex<ObservedMetrics<NID, N>>,
     silence: Duration,
 }
 
 /// The metrics, and when they last changed.
-#[derive(Debug)]
 struct ObservedMetrics<NID: NodeId, N: Node> {
     metrics: watch::Receiver<RaftMetrics<NID, N>>,
     changed_at: Option<Instant>,
@@ -123,6 +122,15 @@ fn readings<NID: NodeId, N: Node>(
         Some(position) => readings.leader(position, epoch),
         None => readings,
     })
+}
+
+// The addresses of the nodes may hold credentials.
+impl<NID: NodeId, N: Node> fmt::Debug for OpenraftLeader<NID, N> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OpenraftLeader")
+            .field("silence", &self.silence)
+            .finish_non_exhaustive()
+    }
 }
 
 #[async_trait]
