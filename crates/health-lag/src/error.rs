@@ -8,7 +8,7 @@ use health_core::integration::debug_as_sentence;
 #[derive(Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LagError {
-    /// An option of the monitor or of a poller is invalid. The text names the option.
+    /// An option of the monitor, a poller or a source is invalid. The text names the option.
     #[error("invalid lag options: {0}")]
     Options(String),
     /// The node already has a monitor.

@@ -149,9 +149,10 @@ impl Poller {
     ///
     /// # Errors
     ///
-    /// Fails if the interval or the timeout is zero or longer than a day, if an expected follower cannot be registered,
-    /// or if the node has stopped.
+    /// Fails if an option of the source is invalid, if the interval or the timeout is zero or longer than a day, if an
+    /// expected follower cannot be registered, or if the node has stopped.
     pub fn start(mut self) -> Result<Polling, LagError> {
+        self.source.validate().map_err(LagError::Options)?;
         #[cfg(feature = "deserialize")]
         for config in &self.configs {
             self.interval = config.interval.unwrap_or(self.interval);

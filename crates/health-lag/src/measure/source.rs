@@ -60,6 +60,16 @@ pub trait LagSource: Send + Sync + 'static {
     ///
     /// Return an error if nothing could be read. The error of a single follower belongs in its reading.
     async fn poll(&self) -> Result<Readings, SourceError>;
+
+    /// Checks the options of the source. Implement it so that a mistake fails
+    /// [`Poller::start`](crate::Poller::start) instead of every poll.
+    ///
+    /// # Errors
+    ///
+    /// Return a sentence that names the first invalid option.
+    fn validate(&self) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// The followers that a [`LagSource`] should list.

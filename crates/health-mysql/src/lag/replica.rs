@@ -92,8 +92,8 @@ impl MysqlReplica {
     /// or silent link without access to the primary.
     ///
     /// `table` is that of `pt-heartbeat --utc`. The age includes the interval of the heartbeat and the
-    /// difference between two clocks, and it also grows if the writer stops. Every poll fails unless `table`
-    /// has the form `database.table`.
+    /// difference between two clocks, and it also grows if the writer stops. Unless `table` has the form
+    /// `database.table`, [`Poller::start`](health_lag::Poller::start) fails.
     pub fn heartbeat(mut self, table: &str) -> Self {
         self.heartbeat = Some(HeartbeatTable::new(table));
         self
@@ -156,6 +156,13 @@ impl MysqlReplica {
 impl LagSource for MysqlReplica {
     fn expected(&self) -> Expected {
         Expected::Named(self.name.clone())
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        match &self.heartbeat {
+            Some(Err(error)) => Err(error.to_string()),
+            _ => Ok(()),
+        }
     }
 
     async fn poll(&self) -> Result<Readings, SourceError> {

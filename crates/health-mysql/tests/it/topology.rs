@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use health_lag::Position;
+use health_core::Health;
+use health_lag::{LagMonitor, Position};
 use health_mysql::lag::{MysqlReplica, write_position};
 use health_testkit::lag::Polled;
 use health_testkit::mysql::{admin, start_with};
@@ -154,7 +155,10 @@ async fn a_lag_from_before_the_first_poll_is_reported_with_its_cause() {
     let alone = MysqlReplica::new("r", root(&replica)).heartbeat("service.heartbeat");
     assert_first_poll(Polled::new("r", alone)).await;
     let misnamed = MysqlReplica::new("r", root(&replica)).heartbeat("heartbeat");
-    Polled::new("r", misnamed).unknown("database.table").await;
+    let health = Health::new();
+    let monitor = LagMonitor::new(&health).unwrap();
+    let refused = monitor.poll("p", misnamed).start().unwrap_err().to_string();
+    assert!(refused.contains("database.table"), "{refused}");
 
     let mut backup = admin(replica.port).await;
     run(&mut backup, "FLUSH TABLES WITH READ LOCK").await;
