@@ -34,10 +34,10 @@ pub(super) fn checks(aggregation: Aggregation, inputs: &[Input<'_>]) -> Arc<str>
         Some(_) => (Impact::NonCritical, 2),
     });
     let names = failing.iter().map(|input| {
-        let remark = if input.is_stale {
-            " (no fresh result)"
-        } else {
-            ""
+        let remark = match input.status {
+            Some(_) => "",
+            None if input.is_stale => " (no fresh result)",
+            None => " (no result yet)",
         };
         format!("{}{remark}", input.name)
     });
@@ -99,8 +99,14 @@ mod tests {
                 vec![stale],
                 "1 of 1 check not healthy: db (no fresh result)",
             ),
-            (mixed[..3].to_vec(), "3 of 3 checks not healthy: c, b, a"),
-            (mixed, "5 of 6 checks not healthy: e, d, c and 2 more"),
+            (
+                mixed[..3].to_vec(),
+                "3 of 3 checks not healthy: c, b (no result yet), a",
+            ),
+            (
+                mixed,
+                "5 of 6 checks not healthy: e, d (no result yet), c and 2 more",
+            ),
         ] {
             assert_eq!(&*checks(Aggregation::WorstOf, &inputs), expected);
         }

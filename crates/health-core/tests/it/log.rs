@@ -130,7 +130,7 @@ async fn a_pending_first_result_is_logged_only_if_it_is_late_or_ends_readiness()
 
     let _mute = health.register_reporter(ReporterSpec::new("mute")).unwrap();
     sleep(secs(6)).await;
-    let degraded = "the node is degraded reason=1 of 2 checks not healthy: mute";
+    let degraded = "the node is degraded reason=1 of 2 checks not healthy: mute (no result yet)";
     assert_eq!(lines(), [degraded]);
 
     let _late = health.register_reporter(ReporterSpec::new("late").critical());
