@@ -75,8 +75,8 @@ async fn replicate(
         }
     }
     println!(
-        "after {PREDICTED_AT} s the prediction for second {MEASURED_AT} was {prediction:.1} s; \
-         the lag then measured {outcome:.1} s, so the prediction was off by {:.1} s",
+        "\n{PREDICTED_AT} s into the run, the lag was predicted to be {prediction:.1} s a minute later. \
+         It was {outcome:.1} s, so the prediction was off by {:.1} s.",
         (prediction - outcome).abs()
     );
     shutdown.request("the simulation has ended");

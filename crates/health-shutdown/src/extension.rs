@@ -66,8 +66,11 @@ impl Extension for ShutdownExtension {
                 "Critical failures that were only logged.",
             )
             .value(count(&shutdown.critical.dry_runs)),
-            Metric::counter("health_shutdown_vetoes_total", "Vetoes of guards.")
-                .value(count(&shutdown.critical.vetoes)),
+            Metric::counter(
+                "health_shutdown_vetoes_total",
+                "Times that a guard held back a shutdown.",
+            )
+            .value(count(&shutdown.critical.vetoes)),
         ]
     }
 }

@@ -124,7 +124,8 @@ impl Table {
             if is_change || (before.is_none() && row.is_shown) {
                 let place = format!("{} {}", row.node, row.name);
                 let place = place.trim_end();
-                changes.push(format!("{place}: {}: {}", row.status, row.message));
+                let colon = if row.message.is_empty() { "" } else { ": " };
+                changes.push(format!("{place}: {}{colon}{}", row.status, row.message));
             }
         }
         *node = rows;
