@@ -67,7 +67,7 @@ async fn changes_are_printed_from_startup_to_shutdown() {
     passes.store(false, Ordering::Relaxed);
     wait_for(" database: unhealthy: ");
     passes.store(true, Ordering::Relaxed);
-    wait_for(" database: healthy: ");
+    wait_for(" database: healthy\n");
     health.begin_maintenance("reindexing");
     wait_for(" maintenance mode: active: in maintenance: reindexing");
     health.end_maintenance();
