@@ -101,6 +101,7 @@ mod response;
 pub mod server;
 mod service;
 mod startup;
+mod sync;
 
 pub use body::Body;
 pub use drain::{Drain, DrainLayer};

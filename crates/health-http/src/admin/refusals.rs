@@ -1,11 +1,13 @@
 //! Counts refused requests, and coalesces them so that a client cannot flood a log.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_core::Health;
 use health_core::extension::{Extension, Metric};
 use tokio::time::Instant;
+
+use crate::sync::lock;
 
 const WINDOW: Duration = Duration::from_secs(10 * 60);
 
@@ -42,14 +44,10 @@ impl RefusedTokens {
 
     /// Logs nothing of the request, because any part of it may be a token.
     pub(super) fn count(&self, now: Instant) {
-        let total = self.lock().count(now);
+        let total = lock(&self.0).count(now);
         if let Some(total) = total {
             tracing::warn!(total, "the admin service refused a missing or wrong token");
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Refusals> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -58,7 +56,7 @@ impl Extension for RefusedTokens {
     fn metrics(&self) -> Vec<Metric> {
         let help = "Requests to the admin service with a missing or wrong token.";
         let counter = Metric::counter("health_admin_refused_tokens_total", help);
-        vec![counter.value(self.lock().total as f64)]
+        vec![counter.value(lock(&self.0).total as f64)]
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::future::ready;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_core::Health;
@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use super::operators::{Operator, OperatorsFile};
 use super::refusals::{Refusals, RefusedTokens};
 use crate::body::Body;
+use crate::sync::lock;
 use crate::{clock, response};
 
 const MAX_BODY: usize = 512 * 1024;
@@ -136,10 +137,7 @@ impl AdminService {
             command.role().as_str(),
             operator.role.as_str()
         );
-        let total = self
-            .refusals
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        let total = lock(&self.refusals)
             .entry((who.clone(), what))
             .or_default()
             .count(clock::now());

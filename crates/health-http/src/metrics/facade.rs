@@ -9,8 +9,8 @@ use health_core::integration::WeakHealth;
 use health_core::{EventKind, Health};
 use metrics::{Label, counter, describe_counter, describe_gauge, gauge};
 
-use super::state::lock;
 use super::{collect_weak, update_periodically};
+use crate::sync::lock;
 
 /// Publishes [all metrics](crate::metrics) of the node to the recorder of the `metrics` crate.
 ///

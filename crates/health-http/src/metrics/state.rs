@@ -1,7 +1,7 @@
 //! Counts the requests and connections of all health endpoints of a node.
 
 use std::collections::{BTreeMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use health_core::Health;
 use health_core::extension::{Extension, Metric};
@@ -10,6 +10,7 @@ use http::StatusCode;
 use super::as_float;
 #[cfg(feature = "server")]
 use crate::server::{ServerCounts, Shared};
+use crate::sync::lock;
 
 /// What this crate keeps per node. It is attached to the node, so that every service and exporter finds it.
 #[derive(Debug, Default)]
@@ -61,10 +62,6 @@ impl MetricsState {
         let metrics = [metrics, server_metrics(&lock(&self.servers))].concat();
         metrics
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The metrics of the connections, summed over the servers.

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use http::header::{CONNECTION, HeaderValue};
@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep_until};
 use super::limits::Limits;
 use crate::body::Body;
 use crate::clock;
+use crate::sync::lock;
 
 /// A connected socket: TCP or Unix.
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -65,11 +66,11 @@ impl Shared {
     }
 
     pub(crate) fn count(&self, count: impl FnOnce(&mut ServerCounts)) {
-        count(&mut self.counts.lock().unwrap_or_else(PoisonError::into_inner));
+        count(&mut lock(&self.counts));
     }
 
     pub(crate) fn counts(&self) -> ServerCounts {
-        *self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.counts)
     }
 
     pub(crate) fn open_connections(&self) -> usize {
@@ -129,25 +130,21 @@ impl Connection {
         })
     }
 
-    fn phase(&self) -> MutexGuard<'_, (ConnectionPhase, Instant)> {
-        self.phase.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Enters a phase now; returns the time.
     fn enter(&self, phase: ConnectionPhase) -> Instant {
         let now = clock::now();
-        *self.phase() = (phase, now);
+        *lock(&self.phase) = (phase, now);
         now
     }
 
     /// When the client was last active: connected, began a request, or read part of a response.
     pub(crate) fn last_active(&self) -> Instant {
-        self.phase().1
+        lock(&self.phase).1
     }
 
     /// The limit that the connection exceeds at `now`. `closing` is when the server began to close.
     pub(crate) fn timeout(&self, now: Instant, closing: Option<Instant>) -> Option<Timeout> {
-        let (phase, since) = *self.phase();
+        let (phase, since) = *lock(&self.phase);
         timeout(&self.shared.limits, phase, since, self.opened, closing, now)
     }
 
@@ -256,7 +253,7 @@ impl TrackedSocket<'_> {
     /// Only the first bytes of a head are activity, so a client cannot keep its connection by
     /// sending the rest byte by byte.
     fn record_read(&self, has_arrived: bool) {
-        let (phase, _) = *self.connection.phase();
+        let (phase, _) = *lock(&self.connection.phase);
         let next = match (phase, has_arrived) {
             (ConnectionPhase::New | ConnectionPhase::Idle | ConnectionPhase::Response, true) => {
                 ConnectionPhase::Head
@@ -268,7 +265,7 @@ impl TrackedSocket<'_> {
     }
 
     fn record_write(&self, is_blocked: bool) {
-        let (phase, _) = *self.connection.phase();
+        let (phase, _) = *lock(&self.connection.phase);
         let next = match (phase, is_blocked) {
             (ConnectionPhase::Response, true) => ConnectionPhase::Blocked,
             // Each part that the client reads is activity.
