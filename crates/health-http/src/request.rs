@@ -13,7 +13,7 @@ use crate::formats::Format;
 
 pub(crate) use host::check_host;
 pub(crate) use path::{ActuatorPath, Route, route};
-use query::QueryError;
+use query::{QueryError, QueryParameters};
 
 /// How the response is rendered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub(crate) struct Representation {
     pub(crate) verbose: bool,
     /// The checks that count as healthy. Only the Kubernetes format uses this.
     pub(crate) excluded: BTreeSet<String>,
+    /// Omits names, messages and values. The access policy decides this, after the negotiation.
+    pub(crate) status_only: bool,
 }
 
 impl Representation {
@@ -34,7 +36,7 @@ impl Representation {
         route: Route<'_>,
         default: Format,
     ) -> Result<Self, QueryError> {
-        let query = query::QueryParameters::parse(request.uri().query().unwrap_or_default())?;
+        let query = QueryParameters::parse(request.uri().query().unwrap_or_default())?;
         let is_probe = matches!(route, Route::Probe(_));
         let format = match query.format {
             _ if matches!(route, Route::Actuator(_)) => Format::Actuator,
@@ -52,6 +54,7 @@ impl Representation {
             } else {
                 BTreeSet::new()
             },
+            status_only: false,
         })
     }
 }
@@ -135,6 +138,7 @@ mod tests {
                 format,
                 verbose,
                 excluded: excludes.then(|| "db".to_owned()).into_iter().collect(),
+                status_only: false,
             };
             let found = Representation::negotiate(&request, route, Native);
             assert_eq!(found, Ok(expected), "{uri} {accept}");

@@ -193,23 +193,21 @@ impl Inner {
         let authorized =
             self.access.has_tokens() && token::is_presented(&self.access.tokens, request.headers());
         let excludes = !representation.excluded.is_empty();
-        let status_only = match self.access.access(route, authorized, excludes) {
-            Access::Full => false,
+        match self.access.access(route, authorized, excludes) {
+            Access::Full => {}
             Access::StatusOnly => {
                 representation.excluded.clear();
-                true
+                representation.status_only = true;
             }
             // 404 instead of 401, so that the names of checks stay private.
             Access::Unauthorized if is_component => return response::not_found(format, NO_PATH),
             Access::Unauthorized => return response::unauthorized(),
             Access::Hidden => return response::not_found(format, NO_PATH),
-        };
+        }
         let response = match route {
-            Route::Report | Route::Probe(Probe::Health) => {
-                self.report(None, &representation, status_only)
-            }
-            Route::Group(name) => self.report(Some(name), &representation, status_only),
-            Route::Probe(probe) => Some(self.probe(probe, &representation, status_only)),
+            Route::Report | Route::Probe(Probe::Health) => self.report(None, &representation),
+            Route::Group(name) => self.report(Some(name), &representation),
+            Route::Probe(probe) => Some(self.probe(probe, &representation)),
             Route::Check(name) => self.check(name, format),
             Route::Checks => Some(response::json(native::checks(&self.health.report()))),
             Route::Summary => Some(response::json(native::summary(&self.health.report()))),
@@ -286,7 +284,6 @@ impl Inner {
         &self,
         group: Option<&str>,
         representation: &Representation,
-        status_only: bool,
     ) -> Option<Response<Body>> {
         let (format, excluded) = (representation.format, &representation.excluded);
         let report = match group {
@@ -311,8 +308,8 @@ impl Inner {
             scope: group.map_or(Scope::Node { groups: &groups }, Scope::Group),
             status,
             passing,
-            message: (!status_only).then_some(&report.message),
-            report: (!status_only).then_some(&report),
+            message: (!representation.status_only).then_some(&report.message),
+            report: (!representation.status_only).then_some(&report),
             uptime: self.health.uptime(),
             verbose: representation.verbose,
             excluded,
@@ -322,12 +319,7 @@ impl Inner {
 
     /// Responds to a readiness, liveness or startup probe. The cost does not depend on the number
     /// of checks, unless the client asks for the Kubernetes format, which lists them.
-    fn probe(
-        &self,
-        probe: Probe,
-        representation: &Representation,
-        status_only: bool,
-    ) -> Response<Body> {
+    fn probe(&self, probe: Probe, representation: &Representation) -> Response<Body> {
         let (format, excluded) = (representation.format, &representation.excluded);
         let health = &self.health;
         let verdict = health.verdict(probe);
@@ -343,13 +335,13 @@ impl Inner {
         let fails_while_stopping = probe == Probe::Live && self.live_fails_while_stopping;
         let passing = passes && !(fails_while_stopping && status == NodeStatus::Stopping);
         let is_long = representation.verbose || !passing;
-        let lists_checks = format == Format::Kubernetes && !status_only && is_long;
+        let lists_checks = format == Format::Kubernetes && !representation.status_only && is_long;
         let report = lists_checks.then(|| health.report());
         let body = format.render(&Subject {
             scope: Scope::Probe(probe),
             status,
             passing,
-            message: (!status_only).then_some(&verdict.message),
+            message: (!representation.status_only).then_some(&verdict.message),
             report: report.as_deref(),
             uptime: health.uptime(),
             verbose: representation.verbose,
