@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{CheckState, NodeStatus, Probe, Report};
+use health_core::{CheckState, CheckStatus, NodeStatus, Probe, Report};
 use serde::Serialize;
 
 macro_rules! table {
@@ -152,6 +152,11 @@ pub(crate) fn json(value: &impl Serialize) -> Vec<u8> {
     let json = serde_json::to_vec(value);
     debug_assert!(json.is_ok(), "{json:?}");
     json.unwrap_or_default()
+}
+
+/// Whether the endpoint of `check` responds with 200.
+pub(crate) fn is_passing(check: &CheckState) -> bool {
+    matches!(check.status(), CheckStatus::Healthy | CheckStatus::Degraded)
 }
 
 /// Checks as a JSON object with their names as keys.

@@ -12,11 +12,11 @@ use std::task::{Context, Poll};
 use health_core::integration::{
     HealthResponse, extension_json, group_passes_without, passes_without, warn_if_unstarted,
 };
-use health_core::{CheckStatus, Health, NodeStatus, Probe};
+use health_core::{Health, NodeStatus, Probe};
 use http::{Method, Request, Response, StatusCode};
 
 use crate::body::Body;
-use crate::formats::{Format, Scope, Subject, native};
+use crate::formats::{Format, Scope, Subject, is_passing, native};
 use crate::metrics::MetricsState;
 #[cfg(feature = "prometheus")]
 use crate::metrics::prometheus::MetricsEndpoint;
@@ -357,9 +357,8 @@ impl Inner {
 
     fn check(&self, name: &str, format: Format) -> Option<Response<Body>> {
         let check = self.health.check_state(name)?;
-        let passing = matches!(check.status(), CheckStatus::Healthy | CheckStatus::Degraded);
         let body = format.render_check(&check);
-        Some(response::verdict(passing, format, body))
+        Some(response::verdict(is_passing(&check), format, body))
     }
 
     fn history(&self, name: &str) -> Option<Response<Body>> {

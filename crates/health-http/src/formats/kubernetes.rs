@@ -8,9 +8,9 @@
 use std::fmt::Write as _;
 
 use health_core::model::ReadinessOverride;
-use health_core::{CheckState, CheckStatus, NodeStatus, Probe};
+use health_core::{CheckState, NodeStatus, Probe};
 
-use super::{Definition, Scope, Subject};
+use super::{Definition, Scope, Subject, is_passing};
 
 pub(super) const FORMAT: Definition = Definition {
     name: "kubernetes",
@@ -55,7 +55,7 @@ fn push_lines(text: &mut String, subject: &Subject<'_>) {
         let name = check.name();
         unknown.retain(|excluded| *excluded != name);
         let is_excluded = subject.excluded.contains(name) || !check.is_enabled();
-        let _ = match is_ok(check) {
+        let _ = match is_passing(check) {
             _ if is_excluded => writeln!(text, "[+]{name} excluded: ok"),
             true => writeln!(text, "[+]{name} ok"),
             false => writeln!(text, "[-]{name} failed: reason withheld"),
@@ -90,12 +90,8 @@ fn reason(subject: &Subject<'_>) -> Option<&'static str> {
     }
 }
 
-fn is_ok(check: &CheckState) -> bool {
-    matches!(check.status(), CheckStatus::Healthy | CheckStatus::Degraded)
-}
-
 fn render_check(check: &CheckState) -> String {
-    if is_ok(check) {
+    if is_passing(check) {
         "ok".to_owned()
     } else {
         format!("internal server error: {}\n", check.reason())

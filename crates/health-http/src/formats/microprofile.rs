@@ -5,11 +5,11 @@
 //! healthy, or whose latest result was not, also has `message` and `cause` in `data`, unless it has
 //! details of that name.
 
-use health_core::{CheckState, CheckStatus, model::Cause};
+use health_core::{CheckState, model::Cause};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::{Definition, Subject, json};
+use super::{Definition, Subject, is_passing, json};
 
 pub(super) const FORMAT: Definition = Definition {
     name: "microprofile",
@@ -43,7 +43,7 @@ impl<'a> Procedure<'a> {
         data.extend(details.filter_map(|(key, value)| Some((key.clone(), scalar(value)?))));
         Self {
             name: check.name(),
-            status: up(is_up(check)),
+            status: up(is_passing(check)),
             data,
         }
     }
@@ -63,10 +63,6 @@ fn scalar(value: &Value) -> Option<Value> {
     }
 }
 
-fn is_up(check: &CheckState) -> bool {
-    matches!(check.status(), CheckStatus::Healthy | CheckStatus::Degraded)
-}
-
 fn up(is_up: bool) -> &'static str {
     if is_up { "UP" } else { "DOWN" }
 }
@@ -78,20 +74,16 @@ fn render(subject: &Subject<'_>) -> Vec<u8> {
         status: up(false),
         data: problem(message, Cause::Reported),
     });
+    let checks = subject.checks().iter().map(|check| Procedure::new(check));
     json(&Payload {
         status: up(subject.passing),
-        checks: subject
-            .checks()
-            .iter()
-            .map(|check| Procedure::new(check))
-            .chain(maintenance)
-            .collect(),
+        checks: checks.chain(maintenance).collect(),
     })
 }
 
 fn render_check(check: &CheckState) -> Vec<u8> {
     json(&Payload {
-        status: up(is_up(check)),
+        status: up(is_passing(check)),
         checks: vec![Procedure::new(check)],
     })
 }
