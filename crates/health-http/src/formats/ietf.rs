@@ -24,7 +24,7 @@ pub(super) const FORMAT: Definition = Definition {
     not_found: None,
 };
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Document<'a> {
     status: &'static str,
     #[serde(skip_serializing_if = "str::is_empty")]
@@ -99,18 +99,15 @@ fn status(status: CheckStatus) -> &'static str {
     }
 }
 
-fn key(check: &CheckState) -> String {
+/// The key and the value of a check in `checks`.
+fn entry(check: &CheckState) -> (String, [Reading<'_>; 1]) {
     let name = check.name().replace(':', "%3A");
     let measurement = if check.is_reporter() {
         "state"
     } else {
         "responseTime"
     };
-    format!("{name}:{measurement}")
-}
-
-fn entry(check: &CheckState) -> (String, [Reading<'_>; 1]) {
-    (key(check), [Reading::new(check)])
+    (format!("{name}:{measurement}"), [Reading::new(check)])
 }
 
 fn render(subject: &Subject<'_>) -> Vec<u8> {
@@ -137,10 +134,8 @@ fn render_check(check: &CheckState) -> Vec<u8> {
     let reading = Reading::new(check);
     json(&Document {
         status: reading.status,
-        version: "",
-        release_id: "",
-        service_id: "",
         output: reading.output.as_deref(),
         checks: Some([entry(check)].into()),
+        ..Document::default()
     })
 }

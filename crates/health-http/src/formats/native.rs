@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use health_core::integration::json::{CheckJson, ReportJson};
 use health_core::{
     CheckState, CheckStatus, NodeStatus, Probe, Report, Status,
-    model::{Cause, History, HistoryEntry, ReadinessOverride},
+    model::{Cause, History, ReadinessOverride},
 };
 use serde::Serialize;
 
@@ -142,16 +142,13 @@ pub(crate) fn summary(report: &Report) -> Vec<u8> {
     let unknown = count(&[CheckStatus::Unknown, CheckStatus::Starting]);
     let unhealthy = counted().count() - healthy - degraded - unknown;
     let slowest = enabled().filter_map(|check| check.latency()).max();
+    let last_check = enabled().map(|check| check.at()).min().flatten();
     json(&SummaryJson {
         status: report.status,
         readiness_override: report.readiness_override.as_ref(),
         overall_score: report.score,
         score_status: report.score_status(),
-        last_check: enabled()
-            .map(|check| check.at())
-            .min()
-            .flatten()
-            .map(Timestamp),
+        last_check: last_check.map(Timestamp),
         total_checks: report.checks.len(),
         failed_checks: unhealthy + unknown,
         check_scores: check_map(&report.checks, CheckState::score),
@@ -199,21 +196,16 @@ struct RunJson<'a> {
     message: &'a str,
 }
 
-impl<'a> From<&'a HistoryEntry> for RunJson<'a> {
-    fn from(entry: &'a HistoryEntry) -> Self {
-        Self {
-            timestamp: Timestamp(entry.at),
-            latency: nanos(entry.latency),
-            status: entry.status,
-            cause: entry.cause,
-            message: &entry.message,
-        }
-    }
-}
-
 /// `/health/history/NAME`: the past runs of a check, oldest first.
 pub(crate) fn history(check: &CheckState, history: &History) -> Vec<u8> {
     let quantile = |q| history.latency_quantile(q).map(nanos);
+    let runs = history.entries.iter().map(|entry| RunJson {
+        timestamp: Timestamp(entry.at),
+        latency: nanos(entry.latency),
+        status: entry.status,
+        cause: entry.cause,
+        message: &entry.message,
+    });
     json(&HistoryJson {
         name: check.name(),
         total: history.entries.len(),
@@ -228,7 +220,7 @@ pub(crate) fn history(check: &CheckState, history: &History) -> Vec<u8> {
             p99: quantile(0.99),
             max: quantile(1.0),
         },
-        entries: history.entries.iter().map(RunJson::from).collect(),
+        entries: runs.collect(),
     })
 }
 
