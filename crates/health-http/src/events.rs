@@ -1,10 +1,10 @@
 //! `/health/events`: transitions as server-sent events (`text/event-stream` of the HTML standard).
 
 use std::fmt;
-use std::future::Future;
+use std::future::ready;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use bytes::Bytes;
 use health_core::{CheckState, CheckStatus, Event, EventKind, Health, Probe, Subscription};
@@ -20,7 +20,6 @@ const BEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// The body of the response. A client that reads too slowly loses events, and receives a `missed`
 /// event with their number.
 pub(crate) struct EventStream {
-    first: Option<Bytes>,
     next: Pin<Box<dyn Future<Output = (EventEncoder, Option<Bytes>)> + Send + Sync>>,
     end: Option<Pin<Box<dyn Future<Output = ()> + Send + Sync>>>,
 }
@@ -34,8 +33,7 @@ impl EventStream {
             health,
         };
         Self {
-            first: Some(first.into()),
-            next: Box::pin(encoder.next()),
+            next: Box::pin(ready((encoder, Some(first.into())))),
             end: None,
         }
     }
@@ -50,9 +48,6 @@ impl EventStream {
             && end.as_mut().poll(cx).is_ready()
         {
             return Poll::Ready(None);
-        }
-        if let Some(first) = self.first.take() {
-            return Poll::Ready(Some(first));
         }
         self.next.as_mut().poll(cx).map(|(encoder, bytes)| {
             self.next = Box::pin(encoder.next());
@@ -93,17 +88,17 @@ impl EventEncoder {
 fn beat(health: &Health) -> Bytes {
     let status = health.verdict(Probe::Health).status;
     let readiness = health.verdict(Probe::Ready).status;
-    let at = timestamp(clock::wall());
+    let at = Timestamp(clock::wall());
     let data = json!({ "timestamp": at, "status": status, "readiness": readiness });
     format!("event: beat\ndata: {data}\n\n").into()
 }
 
 /// The text of an event; `None` for a result that changed nothing.
 fn text(event: &Event) -> Option<Bytes> {
-    let at = timestamp(event.at);
+    let at = Timestamp(event.at);
     let (name, data) = match &event.kind {
         EventKind::Transition { check, from, .. } => {
-            ("transition", check_json(check, &at, Some(*from)))
+            ("transition", check_json(check, at, Some(*from)))
         }
         EventKind::Probe {
             probe,
@@ -123,7 +118,7 @@ fn text(event: &Event) -> Option<Bytes> {
             "lifecycle",
             json!({ "timestamp": at, "from": from, "to": to }),
         ),
-        EventKind::Registered { check, .. } => ("registered", check_json(check, &at, None)),
+        EventKind::Registered { check, .. } => ("registered", check_json(check, at, None)),
         EventKind::Unregistered { name, .. } => (
             "unregistered",
             json!({ "timestamp": at, "name": name.as_ref() }),
@@ -139,7 +134,7 @@ fn text(event: &Event) -> Option<Bytes> {
 }
 
 /// The data of an event about a check.
-fn check_json(check: &CheckState, at: &str, from: Option<CheckStatus>) -> Value {
+fn check_json(check: &CheckState, at: Timestamp, from: Option<CheckStatus>) -> Value {
     let mut data = json!({
         "timestamp": at, "name": check.name(), "status": check.status(), "cause": check.cause(),
         "impact": check.spec().impact(), "message": check.reason(), "enabled": check.is_enabled(),
@@ -150,10 +145,6 @@ fn check_json(check: &CheckState, at: &str, from: Option<CheckStatus>) -> Value 
         data.insert("to".into(), json!(check.status()));
     }
     data
-}
-
-fn timestamp(at: SystemTime) -> String {
-    Timestamp(at).to_string()
 }
 
 #[cfg(test)]
