@@ -88,11 +88,8 @@ fn parse(text: &str) -> (Vec<Operator>, Option<String>) {
 }
 
 fn operator(name: &str, role: &str, token: &str) -> Result<Operator, String> {
-    let role = Role::ALL
-        .iter()
-        .copied()
-        .find(|known| known.as_str() == role);
-    let role = role.ok_or("the role must be viewer, operator or admin")?;
+    let role = Role::ALL.iter().find(|known| known.as_str() == role);
+    let role = *role.ok_or("the role must be viewer, operator or admin")?;
     if token.len() < MIN_TOKEN {
         let length = token.len();
         return Err(format!(

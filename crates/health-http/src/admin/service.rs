@@ -86,15 +86,10 @@ impl AdminService {
             })
             .await
         } else {
-            let busy = |_| {
-                (
-                    StatusCode::TOO_MANY_REQUESTS,
-                    format!("{MAX_RUNNING} commands are already running; try again later"),
-                )
+            let Ok(permit) = Arc::clone(&self.running).try_acquire_owned() else {
+                let reason = format!("{MAX_RUNNING} commands are already running; try again later");
+                return Err((StatusCode::TOO_MANY_REQUESTS, reason));
             };
-            let permit = Arc::clone(&self.running)
-                .try_acquire_owned()
-                .map_err(busy)?;
             let health = self.health.clone();
             #[expect(
                 clippy::disallowed_methods,
@@ -115,16 +110,15 @@ impl AdminService {
         let name = name
             .filter(|_| request.method() == Method::POST)
             .ok_or("expected POST /commands/NAME")?;
-        extension_command(&self.health, name)
-            .or_else(|| {
-                (name == MaintenanceRequest::COMMAND)
-                    .then(|| local_maintenance(self.health.clone()))
-            })
-            .ok_or_else(|| {
-                format!(
-                    "this node has no command `{name}`; it may need a cluster, or a cargo feature"
-                )
-            })
+        match extension_command(&self.health, name) {
+            Some(command) => Ok(command),
+            None if name == MaintenanceRequest::COMMAND => {
+                Ok(local_maintenance(self.health.clone()))
+            }
+            None => Err(format!(
+                "this node has no command `{name}`; it may need a cluster, or a cargo feature"
+            )),
+        }
     }
 
     fn authorize(&self, operator: &Operator, command: &Command) -> Result<(), Rejection> {
@@ -142,40 +136,30 @@ impl AdminService {
             .or_default()
             .count(clock::now());
         if let Some(total) = total {
-            audit_log(&self.health).record(
-                who,
-                what,
-                &format!("refused ({total} so far): {reason}"),
-            );
+            let outcome = format!("refused ({total} so far): {reason}");
+            audit_log(&self.health).record(who, what, &outcome);
         }
         Err((StatusCode::FORBIDDEN, reason))
     }
 }
 
 async fn read_arguments(body: Incoming) -> Result<Value, Rejection> {
-    let malformed = |error| {
-        (
-            StatusCode::BAD_REQUEST,
-            format!("the body must be a JSON object: {error}"),
-        )
+    let Ok(body) = timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect()).await else {
+        let reason = format!("the request body did not arrive within {BODY_TIMEOUT:?}");
+        return Err((StatusCode::REQUEST_TIMEOUT, reason));
     };
-    match timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect()).await {
-        Ok(Ok(body)) => match &*body.to_bytes() {
-            [] => Ok(Value::Object(Map::new())),
-            json => serde_json::from_slice(json)
-                .map(Value::Object)
-                .map_err(|error| malformed(error.to_string())),
-        },
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err((
-            StatusCode::PAYLOAD_TOO_LARGE,
-            format!("the request has more than {MAX_BODY} bytes"),
-        )),
-        Ok(Err(error)) => Err(malformed(error.to_string())),
-        Err(_) => Err((
-            StatusCode::REQUEST_TIMEOUT,
-            format!("the request body did not arrive within {BODY_TIMEOUT:?}"),
-        )),
-    }
+    let arguments = body.and_then(|body| match &*body.to_bytes() {
+        [] => Ok(Map::new()),
+        json => Ok(serde_json::from_slice(json)?),
+    });
+    arguments.map(Value::Object).map_err(|error| {
+        if error.is::<LengthLimitError>() {
+            let reason = format!("the request has more than {MAX_BODY} bytes");
+            return (StatusCode::PAYLOAD_TOO_LARGE, reason);
+        }
+        let reason = format!("the body must be a JSON object: {error}");
+        (StatusCode::BAD_REQUEST, reason)
+    })
 }
 
 async fn run_audited(
@@ -217,25 +201,18 @@ async fn with_timeout<T>(
 
 /// `title`, followed by the fields of `object` as `name=value`.
 fn describe(title: &str, object: &Value) -> String {
-    let fields = object
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter(|(_, value)| !value.is_null());
-    fields.fold(title.to_owned(), |text, (name, value)| {
-        match value.to_string() {
-            long if long.len() > MAX_RECORDED_VALUE => {
-                // A document is a string. Its content is hashed, so that `sha256sum` of the file agrees.
-                let content = value.as_str().unwrap_or(&long);
-                format!(
-                    "{text} {name}=({} bytes, SHA-256 {})",
-                    content.len(),
-                    sha256(content)
-                )
-            }
-            value => format!("{text} {name}={value}"),
+    let mut words = vec![title.to_owned()];
+    let fields = object.as_object().into_iter().flatten();
+    for (name, value) in fields.filter(|(_, value)| !value.is_null()) {
+        let mut text = value.to_string();
+        if text.len() > MAX_RECORDED_VALUE {
+            // A document is a string. Its content is hashed, so that `sha256sum` of the file agrees.
+            let content = value.as_str().unwrap_or(&text);
+            text = format!("({} bytes, SHA-256 {})", content.len(), sha256(content));
         }
-    })
+        words.push(format!("{name}={text}"));
+    }
+    words.join(" ")
 }
 
 fn sha256(text: &str) -> String {
@@ -248,23 +225,20 @@ fn sha256(text: &str) -> String {
 
 /// The command `maintenance`, unless a cluster provides it.
 fn local_maintenance(health: Health) -> Command {
-    Command::new(
-        MaintenanceRequest::COMMAND,
-        Role::Operator,
-        move |_, request: MaintenanceRequest| {
-            ready(if !request.is_for(&health.report().node_id) {
-                Err(CommandError::new(
-                    "this node cannot reach other members; leave out --member",
-                ))
-            } else if request.on && !request.force && extension_state(&health).in_cluster {
-                Err(CommandError::new(
-                    "cannot check for other ready members; enable the feature `admin` of health-cluster, or use --force",
-                ))
-            } else {
-                request.apply(&health)
-            })
-        },
-    )
+    let run = move |_, request: MaintenanceRequest| {
+        ready(if !request.is_for(&health.report().node_id) {
+            Err(CommandError::new(
+                "this node cannot reach other members; leave out --member",
+            ))
+        } else if request.on && !request.force && extension_state(&health).in_cluster {
+            Err(CommandError::new(
+                "cannot check for other ready members; enable the feature `admin` of health-cluster, or use --force",
+            ))
+        } else {
+            request.apply(&health)
+        })
+    };
+    Command::new(MaintenanceRequest::COMMAND, Role::Operator, run)
 }
 
 #[cfg(test)]
