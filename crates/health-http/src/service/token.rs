@@ -57,17 +57,14 @@ impl Token {
     /// does not allow in a bearer token.
     pub fn new(secret: &str) -> Result<Self, TokenError> {
         let secret = secret.trim().as_bytes();
-        match secret.len() {
-            0 => return Err(TokenError::Empty),
-            length if length > MAX_TOKEN => return Err(TokenError::TooLong(length)),
-            _ => {}
+        let padded = padded(secret).ok_or(TokenError::TooLong(secret.len()))?;
+        if secret.is_empty() {
+            return Err(TokenError::Empty);
         }
         if !secret.iter().all(|byte| is_allowed(*byte)) {
             return Err(TokenError::Character);
         }
-        padded(secret)
-            .map(|padded| Self { padded })
-            .ok_or(TokenError::TooLong(secret.len()))
+        Ok(Self { padded })
     }
 }
 
