@@ -62,8 +62,7 @@ impl<S> Layer<S> for DrainLayer {
 
     fn layer(&self, inner: S) -> Drain<S> {
         Drain {
-            health: self.health.clone(),
-            endpoints: self.endpoints.clone(),
+            layer: self.clone(),
             inner,
         }
     }
@@ -72,8 +71,7 @@ impl<S> Layer<S> for DrainLayer {
 /// The service that [`DrainLayer`] wraps around an inner service.
 #[derive(Clone, Debug)]
 pub struct Drain<S> {
-    health: Health,
-    endpoints: Option<HealthService>,
+    layer: DrainLayer,
     inner: S,
 }
 
@@ -93,9 +91,9 @@ where
     fn call(&mut self, request: Request<R>) -> Self::Future {
         let is_http1 = request.version() < Version::HTTP_2;
         let is_connect = request.method() == Method::CONNECT;
-        let health = self.health.clone();
+        let health = self.layer.health.clone();
         let (is_safe, path) = (request.method().is_safe(), request.uri().path());
-        if !startup::admits(&health, self.endpoints.as_ref(), is_safe, path) {
+        if !startup::admits(&health, self.layer.endpoints.as_ref(), is_safe, path) {
             return Box::pin(async { Ok(startup::unavailable()) });
         }
         let response = self.inner.call(request);
@@ -164,12 +162,10 @@ pub(crate) struct SilenceTimer {
 impl SilenceTimer {
     /// A timer for a response of this type; `None` unless it is an event stream.
     pub(crate) fn new(health: Health, content_type: &[u8]) -> Option<Self> {
-        let essence = content_type
-            .split(|byte| *byte == b';')
-            .next()?
-            .trim_ascii();
+        let essence = content_type.split(|byte| *byte == b';').next()?;
         let expiry = None;
         essence
+            .trim_ascii()
             .eq_ignore_ascii_case(b"text/event-stream")
             .then_some(Self { health, expiry })
     }
