@@ -145,15 +145,13 @@ fn built_in_metrics(health: &Health) -> Vec<Metric> {
 
 fn node_metrics(health: &Health, report: &Report) -> Vec<Metric> {
     let start_time = report.start_time.duration_since(SystemTime::UNIX_EPOCH);
+    let rating = report.score_status();
     let statuses = NodeStatus::ALL
         .iter()
         .map(|status| ([status.as_str()], f64::from(*status == report.status)));
-    let ratings = Status::ALL.iter().map(|status| {
-        (
-            [status.as_str()],
-            f64::from(*status == report.score_status()),
-        )
-    });
+    let ratings = Status::ALL
+        .iter()
+        .map(|status| ([status.as_str()], f64::from(*status == rating)));
     let probes = Probe::ALL
         .iter()
         .map(|probe| ([probe.as_str()], f64::from(health.verdict(*probe).passing)));

@@ -54,12 +54,8 @@ pub(crate) struct Server<S> {
 
 impl<S> Server<S>
 where
-    S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible>
-        + Clone
-        + Send
-        + Sync
-        + 'static,
-    S::Future: Send,
+    S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible, Future: Send>,
+    S: Clone + Send + Sync + 'static,
 {
     /// Creates a server. The service is cloned for each connection.
     pub(crate) fn new(listener: Listener, service: S, limits: Limits) -> Self {

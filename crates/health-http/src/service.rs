@@ -268,11 +268,8 @@ impl Inner {
                     health.group_report(group)?.check(check).is_some()
                 } else {
                     let probe = probe(group)?;
-                    health
-                        .check_state(check)?
-                        .spec()
-                        .impact_for(probe)
-                        .is_some()
+                    let check = health.check_state(check)?;
+                    check.spec().impact_for(probe).is_some()
                 };
                 is_member.then_some(Route::Check(check))
             }

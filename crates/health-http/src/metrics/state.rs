@@ -73,14 +73,11 @@ fn server_metrics(servers: &[Arc<Shared>]) -> Vec<Metric> {
     let sum = |count: fn(ServerCounts) -> u64| {
         as_float(servers.iter().map(|server| count(server.counts())).sum())
     };
-    let open = as_float(
-        servers
-            .iter()
-            .map(|server| server.open_connections() as u64)
-            .sum(),
-    );
+    let open = servers
+        .iter()
+        .map(|server| server.open_connections() as u64);
     vec![
-        Metric::gauge("health_http_connections", "Open connections.").value(open),
+        Metric::gauge("health_http_connections", "Open connections.").value(as_float(open.sum())),
         Metric::counter(
             "health_http_connections_accepted_total",
             "Connections accepted.",

@@ -50,12 +50,8 @@ struct OpenConnection {
 
 impl<S> AcceptLoop<S>
 where
-    S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible>
-        + Clone
-        + Send
-        + Sync
-        + 'static,
-    S::Future: Send,
+    S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible, Future: Send>,
+    S: Clone + Send + Sync + 'static,
 {
     pub(crate) fn new(service: S, transport: Transport, shared: Arc<Shared>) -> Self {
         let mut http = http1::Builder::new();

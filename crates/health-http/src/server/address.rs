@@ -79,12 +79,10 @@ impl FromStr for Address {
         let invalid = || BindError::Invalid {
             address: text.to_owned(),
         };
-        if let Some(path) = text.strip_prefix("unix:") {
-            return if path.is_empty() {
-                Err(invalid())
-            } else {
-                Ok(Self::Unix(path.into()))
-            };
+        match text.strip_prefix("unix:") {
+            Some("") => return Err(invalid()),
+            Some(path) => return Ok(Self::Unix(path.into())),
+            None => {}
         }
         if let Ok(address) = text.parse() {
             return Ok(Self::Tcp(address));
