@@ -5,7 +5,7 @@ mod table;
 use std::time::Duration;
 
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
-use reqwest::{Method, Request, StatusCode, Url};
+use reqwest::{Method, Request, StatusCode};
 use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 
@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The options of the operators' commands.
-#[derive(Default, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub(crate) struct AdminOptions {
     pub(crate) json: bool,
     /// The other options, by the names of their arguments in the request.
@@ -31,29 +31,23 @@ impl AdminOptions {
     }
 
     fn allow_only(&self, names: &[&str]) -> Result<(), String> {
-        match self
-            .arguments
-            .keys()
-            .find(|name| !names.contains(&name.as_str()))
-        {
-            Some(name) => Err(format!(
-                "this command has no option --{}",
-                name.trim_end_matches("_ms")
-            )),
-            None => Ok(()),
+        for name in self.arguments.keys() {
+            if !names.contains(&name.as_str()) {
+                let option = name.trim_end_matches("_ms");
+                return Err(format!("this command has no option --{option}"));
+            }
         }
+        Ok(())
     }
 }
 
 #[derive(Debug)]
 pub(crate) struct AdminRequest {
     client: Client,
-    url: Url,
+    target: ProbeTarget,
     /// The name of the command.
     name: String,
-    arguments: Map<String, Value>,
-    transport: Transport,
-    json: bool,
+    options: AdminOptions,
 }
 
 impl AdminRequest {
@@ -93,10 +87,11 @@ impl AdminRequest {
             }
             _ => return Err(format!("wrong arguments for {command}").into()),
         };
-        let ProbeTarget { mut url, transport } = target.parse()?;
-        if transport == Transport::Grpc {
+        let mut target: ProbeTarget = target.parse()?;
+        if target.transport == Transport::Grpc {
             return Err("the admin service needs http://, https:// or unix:".into());
         }
+        let url = &mut target.url;
         // The host of a Unix socket is `localhost`.
         let is_private = url.scheme() == "https" || url.host_str().is_some_and(is_loopback);
         if !is_private && !client.insecure {
@@ -107,18 +102,17 @@ impl AdminRequest {
         url.set_query(None);
         Ok(Self {
             client: client.build(TIMEOUT)?,
-            url,
+            target,
             name,
-            arguments: options.arguments,
-            transport,
-            json: options.json,
+            options,
         })
     }
 
     /// Returns the output, or the reason for the failure. Never retries, because the command may have run.
     pub(crate) async fn send(self) -> Result<String, String> {
-        let mut result = self.call(&self.name, self.arguments.clone().into()).await?;
-        if let Some(watch_ms) = self.arguments.get("watch_ms").and_then(Value::as_u64)
+        let arguments = &self.options.arguments;
+        let mut result = self.call(&self.name, arguments.clone().into()).await?;
+        if let Some(watch_ms) = arguments.get("watch_ms").and_then(Value::as_u64)
             && let Some(result) = result.as_object_mut()
             && let Some(version) = result.get("version")
         {
@@ -126,7 +120,7 @@ impl AdminRequest {
                 .await?;
             result.insert("verdict".to_owned(), "passed".into());
         }
-        Ok(if self.json {
+        Ok(if self.options.json {
             format!("{result:#}\n")
         } else {
             table::render(&result)
@@ -135,7 +129,7 @@ impl AdminRequest {
 
     /// Polls until `version` has passed its watch. Retries after an error, because the version may crash the member.
     async fn wait_for_verdict(&self, version: &Value, watch: Duration) -> Result<(), String> {
-        let arguments = json!({"name": self.arguments.get("name"), "version": version});
+        let arguments = json!({"name": self.options.arguments.get("name"), "version": version});
         let deadline = clock::now() + watch + TIMEOUT;
         crate::print_error(&format!(
             "version {version} is active; waiting for the verdict"
@@ -163,12 +157,12 @@ impl AdminRequest {
     }
 
     async fn call(&self, name: &str, arguments: Value) -> Result<Value, String> {
-        let mut request = Request::new(Method::POST, self.url.clone());
+        let mut request = Request::new(Method::POST, self.target.url.clone());
         request.url_mut().set_path(&format!("/commands/{name}"));
         let json = HeaderValue::from_static("application/json");
         request.headers_mut().insert(CONTENT_TYPE, json);
         *request.body_mut() = Some(arguments.to_string().into());
-        let response = self.client.send(request, &self.transport).await;
+        let response = self.client.send(request, &self.target.transport).await;
         let response = response.map_err(|error| error.to_string())?;
         let body = serde_json::from_slice::<Value>(&response.body);
         match (response.status, body) {
