@@ -16,30 +16,25 @@ pub(crate) struct ProbeResult {
 }
 
 impl ProbeResult {
+    fn new(passing: bool, reason: &str) -> Self {
+        let reason = one_line(reason, MAX_REASON_CHARS);
+        Self { passing, reason }
+    }
+
     pub(crate) fn passing(reason: impl AsRef<str>) -> Self {
-        Self {
-            passing: true,
-            reason: one_line(reason.as_ref(), MAX_REASON_CHARS),
-        }
+        Self::new(true, reason.as_ref())
     }
 
     pub(crate) fn failing(reason: impl AsRef<str>) -> Self {
-        Self {
-            passing: false,
-            ..Self::passing(reason)
-        }
+        Self::new(false, reason.as_ref())
     }
 
     /// Statuses from 200 to 399 pass, as in Kubernetes.
     pub(crate) fn from_http(status: StatusCode, body: &[u8]) -> Self {
         let passing = (200..400).contains(&status.as_u16());
-        let reason = match describe(body) {
-            Some(text) => format!("{status}: {text}"),
-            None => status.to_string(),
-        };
-        Self {
-            passing,
-            ..Self::passing(reason)
+        match describe(body) {
+            Some(text) => Self::new(passing, &format!("{status}: {text}")),
+            None => Self::new(passing, &status.to_string()),
         }
     }
 }
