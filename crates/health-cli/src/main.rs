@@ -21,13 +21,10 @@ use arguments::Command;
 use probe_result::one_line;
 
 fn main() -> ExitCode {
-    match run() {
-        Ok(code) => code,
-        Err(error) => {
-            print_error(&error);
-            ExitCode::from(2)
-        }
-    }
+    run().unwrap_or_else(|error| {
+        print_error(&error);
+        ExitCode::from(2)
+    })
 }
 
 fn run() -> Result<ExitCode, String> {
@@ -50,7 +47,8 @@ fn run() -> Result<ExitCode, String> {
             (true, String::new())
         }
     };
-    print(&text);
+    // A closed pipe does not change the exit code.
+    let _ = print(&text);
     Ok(ExitCode::from(u8::from(!passing)))
 }
 
@@ -58,9 +56,10 @@ fn print_error(error: &str) {
     let _ = writeln!(io::stderr(), "health: {}", one_line(error, usize::MAX));
 }
 
-fn print(text: &str) {
-    // A closed pipe does not change the exit code.
-    let _ = io::stdout().write_all(text.as_bytes());
+fn print(text: &str) -> io::Result<()> {
+    let mut stdout = io::stdout();
+    stdout.write_all(text.as_bytes())?;
+    stdout.flush()
 }
 
 fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> {

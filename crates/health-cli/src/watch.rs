@@ -2,7 +2,7 @@
 
 mod table;
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt as _};
@@ -20,7 +20,7 @@ use crate::http_client::Client;
 use crate::probe_result::ProbeResult;
 use crate::report::RemoteReport;
 use crate::target::{ProbeTarget, Transport};
-use crate::{clock, grpc};
+use crate::{clock, grpc, print};
 use table::{Table, WatchRow};
 
 /// The time between a response of a node and the next request.
@@ -114,12 +114,6 @@ async fn show(nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn print(text: &str) -> io::Result<()> {
-    let mut stdout = io::stdout();
-    stdout.write_all(text.as_bytes())?;
-    stdout.flush()
 }
 
 /// The rows of a node: its own, one for each check, and one for its shutdown.
