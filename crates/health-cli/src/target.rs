@@ -40,10 +40,8 @@ impl FromStr for ProbeTarget {
                 if socket.is_empty() {
                     return Err("the target names no socket; expected unix:PATH".into());
                 }
-                (
-                    format!("http://localhost{path}"),
-                    Transport::Unix(socket.into()),
-                )
+                let url = format!("http://localhost{path}");
+                (url, Transport::Unix(socket.into()))
             }
             (kind @ ("grpc" | "grpcs"), rest) => {
                 let rest = rest.trim_start_matches('/');

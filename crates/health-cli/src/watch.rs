@@ -85,11 +85,8 @@ async fn show(nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
         Box::pin(stream::unfold(Duration::ZERO, move |pause| async move {
             sleep(pause).await;
             let rows = fetch_rows(node).await.unwrap_or_else(|error| {
-                vec![WatchRow::for_node(
-                    &node.label,
-                    "unreachable",
-                    &error.to_string(),
-                )]
+                let reason = error.to_string();
+                vec![WatchRow::for_node(&node.label, "unreachable", &reason)]
             });
             Some(((index, rows), POLL_INTERVAL))
         }))
@@ -126,12 +123,9 @@ async fn fetch_rows(node: &WatchedNode) -> io::Result<Vec<WatchRow>> {
     let mut rows = rows(&node.label, &client.get(url, transport).await?);
     if rows.first().is_some_and(|row| row.status == "stopping") {
         // The row is left out if the node serves no report of its shutdown.
-        let report = client.get(&shutdown_url(url), transport).await;
-        rows.extend(
-            report
-                .ok()
-                .and_then(|report| phase(&node.label, &report.body)),
-        );
+        if let Ok(report) = client.get(&shutdown_url(url), transport).await {
+            rows.extend(phase(&node.label, &report.body));
+        }
     }
     Ok(rows)
 }

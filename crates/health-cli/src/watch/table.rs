@@ -41,14 +41,11 @@ impl WatchRow {
     }
 
     pub(super) fn for_check(node: &str, check: &RemoteCheck) -> Self {
+        let message = check.message.as_deref().unwrap_or_default();
         Self {
             name: one_line(&check.name, MAX_CHARS),
             is_shown: check.is_lag || !check.is_healthy(),
-            ..Self::for_node(
-                node,
-                &check.status,
-                check.message.as_deref().unwrap_or_default(),
-            )
+            ..Self::for_node(node, &check.status, message)
         }
     }
 
