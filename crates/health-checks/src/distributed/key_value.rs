@@ -190,10 +190,11 @@ impl KeyValueCheck {
     }
 }
 
+/// Omits an invalid prefix, which may be a secret by mistake.
 impl fmt::Debug for KeyValueCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("KeyValueCheck")
-            .field("prefix", &self.prefix)
+            .field("prefix", &self.validate().map(|()| &self.prefix))
             .finish_non_exhaustive()
     }
 }

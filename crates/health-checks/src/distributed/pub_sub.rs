@@ -177,10 +177,11 @@ impl PubSubCheck {
     }
 }
 
+/// Omits an invalid topic, which may be a secret by mistake.
 impl fmt::Debug for PubSubCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PubSubCheck")
-            .field("topic", &self.topic)
+            .field("topic", &self.validate().map(|()| &self.topic))
             .finish_non_exhaustive()
     }
 }

@@ -57,8 +57,9 @@ const MAX_DAYS: f64 = 3650.0;
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct CertificateCheck {
-    endpoint: String,
-    server_name: Option<String>,
+    // Of an invalid endpoint or name only the problem is kept, because it may be a URL with a password.
+    endpoint: Result<Endpoint, String>,
+    server_name: Option<Result<String, String>>,
     tls: Tls,
     limits: StatusLimits,
     resolver: Resolver,
@@ -70,7 +71,7 @@ impl CertificateCheck {
     /// Registration fails unless `endpoint` is `host:port`, and there is a [crypto provider](Tls).
     pub fn new(endpoint: &str) -> Self {
         Self {
-            endpoint: endpoint.to_owned(),
+            endpoint: Endpoint::parse(endpoint),
             server_name: None,
             tls: Tls::default(),
             limits: LIMITS,
@@ -83,7 +84,8 @@ impl CertificateCheck {
     ///
     /// Registration fails unless `name` is a host name.
     pub fn server_name(mut self, name: &str) -> Self {
-        self.server_name = Some(name.to_owned());
+        let problem = format!("{} is not a host name", Quoted(name));
+        self.server_name = Some(require(is_name(name), problem).map(|()| name.to_owned()));
         self
     }
 
@@ -104,9 +106,10 @@ impl CertificateCheck {
     }
 
     fn label(&self) -> String {
-        match &self.server_name {
-            Some(name) => format!("certificate of {name} at {}", self.endpoint),
-            None => format!("certificate of {}", self.endpoint),
+        match (&self.endpoint, &self.server_name) {
+            (Ok(endpoint), Some(Ok(name))) => format!("certificate of {name} at {endpoint}"),
+            (Ok(endpoint), _) => format!("certificate of {endpoint}"),
+            (Err(_), _) => "certificate".to_owned(),
         }
     }
 
@@ -117,9 +120,12 @@ impl CertificateCheck {
         deadline: Instant,
     ) -> io::Result<(Vec<CertificateDer<'static>>, SocketAddr)> {
         let connector = TlsConnector::from(Arc::new(tls.probe_config()?));
-        let endpoint = Endpoint::parse(&self.endpoint).map_err(io::Error::other)?;
-        let name = self.server_name.as_deref().unwrap_or(endpoint.host());
-        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+        let endpoint = self.endpoint.clone().map_err(io::Error::other)?;
+        let name = match &self.server_name {
+            Some(name) => name.clone().map_err(io::Error::other)?,
+            None => endpoint.host().to_owned(),
+        };
+        let name = ServerName::try_from(name).map_err(io::Error::other)?;
         let (stream, remote) = connect(&self.resolver, &endpoint, |_| {}, deadline).await?;
         let mut session = timeout_at(deadline.into(), connector.connect(name, stream))
             .await
@@ -213,14 +219,9 @@ impl Check for CertificateCheck {
     }
 
     fn validate(&self) -> Result<(), String> {
-        Endpoint::parse(&self.endpoint)?;
+        self.endpoint.as_ref()?;
         tls::provider().map_err(|error| error.problem)?;
-        if let Some(name) = &self.server_name {
-            require(
-                is_name(name),
-                format!("{} is not a host name", Quoted(name)),
-            )?;
-        }
+        self.server_name.clone().transpose()?;
         self.limits.validate("lower_limits", 0.0..=MAX_DAYS)
     }
 }

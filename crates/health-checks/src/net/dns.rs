@@ -40,7 +40,8 @@ const MAX_SHOWN: usize = 10;
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct DnsCheck {
-    name: String,
+    /// The name, or the problem with it. An invalid name is not kept, because it may be a URL with a password.
+    name: Result<String, String>,
     limits: StatusLimits,
     expected: Vec<IpAddr>,
     resolver: Resolver,
@@ -51,8 +52,12 @@ impl DnsCheck {
     ///
     /// Registration fails unless `name` is a host name. An IP address is not one.
     pub fn new(name: &str) -> Self {
+        let validation = require(
+            is_name(name) && name.parse::<IpAddr>().is_err(),
+            format!("{} is not a host name in ASCII", Quoted(name)),
+        );
         Self {
-            name: name.to_owned(),
+            name: validation.map(|()| name.to_owned()),
             limits: StatusLimits::falling(1.0, 1.0),
             expected: Vec::new(),
             resolver: Resolver::default(),
@@ -74,8 +79,8 @@ impl DnsCheck {
         self
     }
 
-    fn outcome(&self, answers: &[IpAddr]) -> Outcome {
-        let (name, count) = (&self.name, answers.len());
+    fn outcome(&self, name: &str, answers: &[IpAddr]) -> Outcome {
+        let count = answers.len();
         let missing = self
             .expected
             .iter()
@@ -101,22 +106,23 @@ impl DnsCheck {
 #[async_trait]
 impl Check for DnsCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
+        let name = match &self.name {
+            Ok(name) => name,
+            Err(problem) => return Outcome::unhealthy(problem.clone()),
+        };
         let begin = clock::instant();
-        match resolve(&self.resolver, &self.name, ANY_PORT, deadline(cx)).await {
+        match resolve(&self.resolver, name, ANY_PORT, deadline(cx)).await {
             Ok(addresses) => {
                 let addresses: Vec<IpAddr> = addresses.iter().map(SocketAddr::ip).collect();
-                self.outcome(&addresses)
+                self.outcome(name, &addresses)
                     .detail("latency_ms", clock::since_ms(begin))
             }
-            Err(error) => failed(&format!("cannot resolve {}", self.name), &error),
+            Err(error) => failed(&format!("cannot resolve {name}"), &error),
         }
     }
 
     fn validate(&self) -> Result<(), String> {
-        require(
-            is_name(&self.name) && self.name.parse::<IpAddr>().is_err(),
-            format!("{} is not a host name in ASCII", Quoted(&self.name)),
-        )?;
+        self.name.as_ref()?;
         self.limits.validate("lower_limits", 0.0..=u16::MAX.into())
     }
 }
@@ -160,7 +166,7 @@ mod tests {
             ),
         ] {
             let answers: Vec<IpAddr> = answers.iter().map(|last| address(*last)).collect();
-            let outcome = check.outcome(&answers);
+            let outcome = check.outcome("db.internal", &answers);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
         }
         assert!(problem(DnsCheck::new("db").lower_limits(1, 2)).is_some());

@@ -1,8 +1,11 @@
 //! Constructors and setters never fail; `register` reports the first problem.
 
-use health_checks::http::HttpCheck;
-use health_checks::net::TcpCheck;
+use health_checks::distributed::{KeyValueCheck, PubSubCheck};
+use health_checks::http::{CertificateCheck, HttpCheck};
+use health_checks::net::{DnsCheck, TcpCheck};
 use health_checks::system::{CpuLoadCheck, DescriptorCheck, DiskCheck};
+use health_checks::testing::{MemoryKeyValue, MemoryPubSub};
+use health_checks::time::NtpDriftCheck;
 use health_core::{CheckExt, Registration};
 
 use crate::support::problem;
@@ -39,4 +42,25 @@ fn register_names_the_check_and_its_first_problem() {
             "{problem}"
         );
     }
+}
+
+#[test]
+fn debug_output_omits_a_rejected_input() {
+    fn assert_omitted(check: impl Into<Registration> + std::fmt::Debug) {
+        let debug = format!("{check:?}");
+        let problem = problem(check.into()).unwrap();
+        assert!(!debug.contains("hunter2"), "{debug}");
+        assert!(!problem.contains("hunter2"), "{problem}");
+    }
+
+    let url = "postgres://user:hunter2@db:5432";
+    assert_omitted(CertificateCheck::new(url));
+    assert_omitted(CertificateCheck::new("db:5432").server_name(url));
+    assert_omitted(DnsCheck::new(url));
+    assert_omitted(HttpCheck::new(url));
+    assert_omitted(NtpDriftCheck::new([url]));
+    assert_omitted(TcpCheck::new(url));
+    let too_long = url.repeat(10);
+    assert_omitted(KeyValueCheck::new(MemoryKeyValue::default()).prefix(&too_long));
+    assert_omitted(PubSubCheck::new(MemoryPubSub::default()).topic(&too_long));
 }
