@@ -33,6 +33,15 @@ enum Version {
 }
 
 impl Version {
+    /// The version of `mount`, if it is a hierarchy that may limit memory.
+    fn of(mount: &MountInfo<'_>) -> Option<Self> {
+        match mount.kind {
+            "cgroup2" => Some(Self::Two),
+            "cgroup" if mount.has_option("memory") => Some(Self::One),
+            _ => None,
+        }
+    }
+
     /// The files with a limit. At `memory.max` the kernel kills a process, at `memory.high` it
     /// slows the processes down. Both harm a service.
     fn limit_files(self) -> &'static [&'static str] {
@@ -61,24 +70,12 @@ impl Version {
     }
 }
 
-/// Where a hierarchy is mounted, and which part of it.
-#[derive(Debug, PartialEq, Eq)]
-struct CgroupMount {
-    version: Version,
-    /// The group that is mounted at `point`.
-    root: PathBuf,
-    point: PathBuf,
-}
-
 /// Of the groups that hold this process, the one that is closest to its limit. `None` if no visible group has a
 /// limit below `machine`, the memory of the machine. `root` is `/`, or a temporary directory in tests.
 pub(super) fn fullest_group(root: &Path, machine: u64) -> io::Result<Option<GroupMemory>> {
-    let Some((point, group, version)) = locate(root)? else {
-        return Ok(None);
-    };
     let mut fullest = None;
-    for group in group.ancestors() {
-        if let Some(group) = group_memory(&point.join(group), version, machine)?
+    for (directory, version) in groups(root)? {
+        if let Some(group) = group_memory(&directory, version, machine)?
             && fullest.is_none_or(|fullest| group.is_fuller_than(fullest))
         {
             fullest = Some(group);
@@ -89,20 +86,26 @@ pub(super) fn fullest_group(root: &Path, machine: u64) -> io::Result<Option<Grou
 
 /// Like [`fullest_group`], but only the innermost group. The outer ones also hold other services.
 pub(super) fn own_group(root: &Path, machine: u64) -> io::Result<Option<GroupMemory>> {
-    match locate(root)? {
-        Some((point, group, version)) => group_memory(&point.join(group), version, machine),
+    match groups(root)?.first() {
+        Some((directory, version)) => group_memory(directory, *version, machine),
         None => Ok(None),
     }
 }
 
-/// Applies [`locate_group`] to the files below `root`.
-fn locate(root: &Path) -> io::Result<Option<(PathBuf, PathBuf, Version)>> {
+/// The directories of the visible groups that hold this process, innermost first, in the hierarchy that accounts for
+/// memory. If version 1 accounts for memory, version 2 does not.
+fn groups(root: &Path) -> io::Result<Vec<(PathBuf, Version)>> {
     let membership = read(&root.join("proc/self/cgroup"))?;
-    let mounts = read(&root.join("proc/self/mountinfo"))?;
-    let mounts = visible(mounts.lines().filter_map(parse_mount));
-    let below_root = |point: &Path| root.join(point.strip_prefix("/").unwrap_or(point));
-    let located = locate_group(&membership, &mounts);
-    Ok(located.map(|(point, group, version)| (below_root(point), group, version)))
+    let table = read(&root.join("proc/self/mountinfo"))?;
+    let mounts = visible_hierarchies(&table);
+    for version in [Version::One, Version::Two] {
+        if let Some((point, group)) = locate(&membership, &mounts, version) {
+            let point = root.join(point.strip_prefix("/").unwrap_or(point));
+            let directories = group.ancestors().map(|group| (point.join(group), version));
+            return Ok(directories.collect());
+        }
+    }
+    Ok(Vec::new())
 }
 
 /// The memory of one group, if it has a limit below `machine`.
@@ -150,44 +153,41 @@ fn parse(text: &str) -> Option<u64> {
     text.trim().parse().ok()
 }
 
-/// Removes mounts that are covered by a later one at the same point.
-fn visible(mounts: impl Iterator<Item = CgroupMount>) -> Vec<CgroupMount> {
-    let mut visible: Vec<CgroupMount> = Vec::new();
-    for mount in mounts {
+/// The mounts of hierarchies that may limit memory, without those that are covered by a later one at the same point.
+fn visible_hierarchies(table: &str) -> Vec<MountInfo<'_>> {
+    let mounts = table.lines().filter_map(MountInfo::parse);
+    let mut visible: Vec<MountInfo<'_>> = Vec::new();
+    for mount in mounts.filter(|mount| Version::of(mount).is_some()) {
         visible.retain(|earlier| earlier.point != mount.point);
         visible.push(mount);
     }
     visible
 }
 
-/// The mount point of the hierarchy that accounts for memory, the path of this process's group
-/// below it, and the version. If version 1 accounts for memory, version 2 does not.
-fn locate_group<'a>(
-    membership: &str,
-    mounts: &'a [CgroupMount],
-) -> Option<(&'a Path, PathBuf, Version)> {
-    [Version::One, Version::Two]
-        .into_iter()
-        .find_map(|version| {
-            let group = group(membership, version)?;
-            let mut candidates = mounts.iter().filter(|mount| mount.version == version);
-            let shown = |mount: &'a CgroupMount| {
-                let below = group.strip_prefix(&mount.root).ok()?;
-                // The path of a group outside of the cgroup namespace begins with `..`.
-                let plain = !below.starts_with("..");
-                plain.then(|| (mount.point.as_path(), below.to_owned(), version))
-            };
-            let first = candidates.clone().next()?;
-            candidates
-                .find_map(shown)
-                // In some containers the path is that on the host, and only the container's own
-                // group is mounted.
-                .or_else(|| Some((first.point.as_path(), PathBuf::new(), version)))
-        })
+/// The mount point of the hierarchy of `version`, and the path of this process's group below it.
+fn locate<'a>(
+    membership: &'a str,
+    mounts: &'a [MountInfo<'_>],
+    version: Version,
+) -> Option<(&'a Path, &'a Path)> {
+    let group = group(membership, version)?;
+    let mut candidates = mounts
+        .iter()
+        .filter(|mount| Version::of(mount) == Some(version));
+    for mount in candidates.clone() {
+        // The path of a group outside of the cgroup namespace begins with `..`.
+        if let Ok(below) = group.strip_prefix(&mount.root)
+            && !below.starts_with("..")
+        {
+            return Some((&mount.point, below));
+        }
+    }
+    // In some containers the path is that on the host, and only the container's own group is mounted.
+    Some((&candidates.next()?.point, Path::new("")))
 }
 
 /// The path of the group that this process is in, from lines of `id:controllers:path`.
-fn group(membership: &str, version: Version) -> Option<PathBuf> {
+fn group(membership: &str, version: Version) -> Option<&Path> {
     membership.lines().find_map(|line| {
         let mut fields = line.splitn(3, ':');
         let (id, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
@@ -195,22 +195,7 @@ fn group(membership: &str, version: Version) -> Option<PathBuf> {
             Version::One => controllers.split(',').any(|name| name == "memory"),
             Version::Two => id == "0" && controllers.is_empty(),
         };
-        holds.then(|| PathBuf::from(path))
-    })
-}
-
-/// One line of `/proc/self/mountinfo`, if it mounts a hierarchy that may limit memory.
-fn parse_mount(line: &str) -> Option<CgroupMount> {
-    let mount = MountInfo::parse(line)?;
-    let version = match mount.kind {
-        "cgroup2" => Version::Two,
-        "cgroup" if mount.has_option("memory") => Version::One,
-        _ => return None,
-    };
-    Some(CgroupMount {
-        version,
-        root: mount.root,
-        point: mount.point,
+        holds.then(|| Path::new(path))
     })
 }
 
