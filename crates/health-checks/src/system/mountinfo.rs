@@ -22,15 +22,13 @@ pub(super) struct MountInfo<'a> {
 
 impl<'a> MountInfo<'a> {
     pub(super) fn parse(line: &'a str) -> Option<Self> {
-        let path =
-            |field: &str| PathBuf::from(&*String::from_utf8_lossy(&unescape(field.as_bytes())));
         let (mount, file_system) = line.split_once(" - ")?;
         let (mut mount, mut file_system) = (mount.split(' '), file_system.splitn(3, ' '));
         Some(Self {
             id: mount.next()?.parse().ok()?,
             device: mount.nth(1)?,
-            root: path(mount.next()?),
-            point: path(mount.next()?),
+            root: unescape(mount.next()?),
+            point: unescape(mount.next()?),
             kind: file_system.next()?,
             source: file_system.next()?,
             super_options: file_system.next()?,
@@ -50,21 +48,14 @@ pub(super) fn read() -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Replaces octal escapes of the kernel, such as `\040` for a space.
-fn unescape(mut field: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(field.len());
-    while let Some((&first, rest)) = field.split_first() {
-        let octal = rest.get(..3).filter(|_| first == b'\\').and_then(|digits| {
-            let digits = std::str::from_utf8(digits).ok()?;
-            u8::from_str_radix(digits, 8).ok()
-        });
-        out.push(octal.unwrap_or(first));
-        field = match octal {
-            Some(_) => rest.get(3..).unwrap_or_default(),
-            None => rest,
-        };
-    }
-    out
+/// Restores the four characters that the kernel escapes in a path; see `man 3 getmntent`.
+fn unescape(path: &str) -> PathBuf {
+    path.replace(r"\040", " ")
+        .replace(r"\011", "\t")
+        .replace(r"\012", "\n")
+        // Last, so that a restored backslash does not begin another escape.
+        .replace(r"\134", r"\")
+        .into()
 }
 
 #[cfg(test)]
@@ -84,5 +75,6 @@ mod tests {
             (mount.root, mount.point),
             (r"/odd\04".into(), "/a - b".into())
         );
+        assert_eq!(unescape(r"/\011\012\134040"), PathBuf::from("/\t\n\\040"));
     }
 }
