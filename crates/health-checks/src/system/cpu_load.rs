@@ -1,10 +1,9 @@
 //! The load average of the machine.
 
-use std::time::Duration;
-
-use health_core::{CheckExt, Outcome, Registration, blocking_fn};
+use health_core::{CheckExt, Outcome, Registration};
 use sysinfo::{CpuRefreshKind, LoadAvg, System};
 
+use super::system_check;
 use crate::limits::StatusLimits;
 use crate::validation::Validated;
 
@@ -84,12 +83,10 @@ impl From<CpuLoadCheck> for Registration {
         let validation = check
             .limits
             .validate("limits", f64::MIN_POSITIVE..=MAX_LIMIT);
-        blocking_fn(NAME, move |_| {
+        system_check(NAME, move || {
             check.outcome(&System::load_average(), cores())
         })
         .description("load of the machine for each core")
-        .interval(Duration::from_secs(60))
-        .timeout(Duration::from_secs(5))
         .validated(validation)
     }
 }

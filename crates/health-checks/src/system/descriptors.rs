@@ -1,11 +1,10 @@
 //! The open file descriptors of this process.
 
 use std::io;
-use std::time::Duration;
 
-use health_core::{CheckExt, Outcome, Registration, blocking_fn};
+use health_core::{CheckExt, Outcome, Registration};
 
-use super::process;
+use super::{process, system_check};
 use crate::limits::{FRACTIONS, StatusLimits, percent, to_f64};
 use crate::validation::Validated;
 
@@ -90,10 +89,8 @@ impl From<DescriptorCheck> for Registration {
     fn from(check: DescriptorCheck) -> Self {
         let validation = check.limits.validate("limits", FRACTIONS);
         // Before Linux 6.2 and on other systems, the time grows with the number of descriptors.
-        blocking_fn(NAME, move |_| check.outcome(count()))
+        system_check(NAME, move || check.outcome(count()))
             .description("open descriptors of this process")
-            .interval(Duration::from_secs(60))
-            .timeout(Duration::from_secs(5))
             .validated(validation)
     }
 }

@@ -3,12 +3,12 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
 
-use health_core::{CheckExt, Outcome, Registration, Status, blocking_fn};
+use health_core::{CheckExt, Outcome, Registration, Status};
 
 use super::mount::Mount;
 use super::space::{self, Inodes, Space};
+use super::system_check;
 use super::writable::write_error;
 use crate::limits::{FRACTIONS, StatusLimits, percent, used_fraction};
 use crate::validation::{Validated, Validation, require};
@@ -249,14 +249,12 @@ impl From<DiskCheck> for Registration {
     fn from(check: DiskCheck) -> Self {
         let validation = check.validate();
         let history = Mutex::new(History::default());
-        blocking_fn(NAME, move |_| {
+        system_check(NAME, move || {
             // No two runs overlap, so a run that hangs with the lock blocks no other.
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
             check.outcome(check.measure(&mut history))
         })
         .description("a file system: mounted, writable, with space left")
-        .interval(Duration::from_secs(60))
-        .timeout(Duration::from_secs(5))
         .validated(validation)
     }
 }

@@ -2,11 +2,10 @@
 
 use std::io;
 use std::path::Path;
-use std::time::Duration;
 
-use health_core::{CheckExt, Outcome, Registration, blocking_fn};
+use health_core::{CheckExt, Outcome, Registration};
 
-use super::{cgroup, process};
+use super::{cgroup, process, system_check};
 use crate::limits::{FRACTIONS, StatusLimits, percent, to_f64};
 use crate::validation::{Validated, Validation, require};
 
@@ -169,10 +168,8 @@ impl MemoryCheck {
 impl From<MemoryCheck> for Registration {
     fn from(check: MemoryCheck) -> Self {
         let validation = check.validate();
-        blocking_fn(NAME, move |_| check.outcome(check.measure(Path::new("/"))))
+        system_check(NAME, move || check.outcome(check.measure(Path::new("/"))))
             .description("memory in use, without the page cache")
-            .interval(Duration::from_secs(60))
-            .timeout(Duration::from_secs(5))
             .validated(validation)
     }
 }
