@@ -34,12 +34,6 @@ pub struct DescriptorCheck {
     limits: StatusLimits,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Descriptors {
-    open: u64,
-    limit: Option<u64>,
-}
-
 impl Default for DescriptorCheck {
     fn default() -> Self {
         Self { limits: LIMITS }
@@ -61,9 +55,9 @@ impl DescriptorCheck {
         self
     }
 
-    fn outcome(&self, counted: io::Result<Descriptors>) -> Outcome {
-        let Descriptors { open, limit } = match counted {
-            Ok(descriptors) => descriptors,
+    fn outcome(&self, open: io::Result<u64>, limit: Option<u64>) -> Outcome {
+        let open = match open {
+            Ok(open) => open,
             Err(error) => {
                 let message = format!("open descriptors cannot be counted: {error}");
                 return Outcome::unhealthy(message);
@@ -89,19 +83,18 @@ impl From<DescriptorCheck> for Registration {
     fn from(check: DescriptorCheck) -> Self {
         let validation = check.limits.validate("limits", FRACTIONS);
         // Before Linux 6.2 and on other systems, the time grows with the number of descriptors.
-        system_check(NAME, move || check.outcome(count()))
-            .description("open descriptors of this process")
-            .validated(validation)
+        system_check(NAME, move || {
+            check.outcome(process::descriptors(), soft_limit())
+        })
+        .description("open descriptors of this process")
+        .validated(validation)
     }
 }
 
-fn count() -> io::Result<Descriptors> {
-    let limit = sysinfo::System::open_files_limit().map(|limit| limit as u64);
-    Ok(Descriptors {
-        open: process::descriptors()?,
-        // "Unlimited" is the largest signed or unsigned number, depending on the system.
-        limit: limit.filter(|limit| *limit < u64::from(u32::MAX)),
-    })
+fn soft_limit() -> Option<u64> {
+    let limit = sysinfo::System::open_files_limit()? as u64;
+    // "Unlimited" is the largest signed or unsigned number, depending on the system.
+    (limit < u64::from(u32::MAX)).then_some(limit)
 }
 
 #[cfg(test)]
@@ -174,7 +167,7 @@ mod tests {
                 "150 of 1000 descriptors open, 15 %, limit 10 %",
             ),
         ] {
-            let outcome = check.outcome(Ok(Descriptors { open, limit }));
+            let outcome = check.outcome(Ok(open), limit);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
             assert_eq!(outcome.details()["open"], open);
         }
@@ -187,7 +180,7 @@ mod tests {
             (rustix::io::Errno::MFILE, "Too many open files"),
             (rustix::io::Errno::NOENT, "cannot be counted"),
         ] {
-            let outcome = DescriptorCheck::new().outcome(Err(error.into()));
+            let outcome = DescriptorCheck::new().outcome(Err(error.into()), Some(1000));
             assert_eq!(outcome.status(), Status::Unhealthy);
             assert!(outcome.message().contains(words), "{outcome:?}");
             assert!(outcome.error().is_none(), "the message has the error");

@@ -188,12 +188,10 @@ impl DiskCheck {
         let disk = &self.label;
         let (space, access) = match measured {
             Ok(measured) => measured,
-            Err(error) => {
-                return Outcome::unhealthy(format!("disk {disk}: {error}"));
-            }
+            Err(error) => return Outcome::unhealthy(format!("disk {disk}: {error}")),
         };
         let used = space.used_fraction();
-        let mut worst = Usage::new("", used, self.limits);
+        let (mut status, mut text) = usage(used, self.limits);
         let mut outcome = Outcome::healthy()
             .detail("used_percent", percent(used))
             .detail("total_bytes", space.total_bytes)
@@ -202,16 +200,15 @@ impl DiskCheck {
         if let (Some(Inodes { total, available }), Some(limits)) = (space.inodes, self.inode_limits)
         {
             let used = used_fraction(total, available);
-            let inodes = Usage::new("inodes ", used, limits);
-            if inodes.status > worst.status {
-                worst = inodes;
+            let (inode_status, inode_text) = usage(used, limits);
+            if inode_status > status {
+                (status, text) = (inode_status, format!("inodes {inode_text}"));
             }
             outcome = outcome
                 .detail("inodes_used_percent", percent(used))
                 .detail("total_inodes", total)
                 .detail("available_inodes", available);
         }
-        let Usage { status, text } = worst;
         // The usage explains why a full disk refuses writes.
         let is_full = |error: &io::Error| {
             error.kind() == io::ErrorKind::StorageFull && status == Status::Unhealthy
@@ -230,19 +227,11 @@ impl DiskCheck {
     }
 }
 
-/// The usage of space or inodes, compared with its limits.
-struct Usage {
-    status: Status,
-    text: String,
-}
-
-impl Usage {
-    fn new(prefix: &str, used: f64, limits: StatusLimits) -> Self {
-        let (status, limit) = limits.judge(used);
-        let (used, limit) = (percent(used), percent(limit));
-        let text = format!("{prefix}{used} % used, limit {limit} %");
-        Self { status, text }
-    }
+/// Compares the used fraction of the space or the inodes with its limits, and describes it.
+fn usage(used: f64, limits: StatusLimits) -> (Status, String) {
+    let (status, limit) = limits.judge(used);
+    let (used, limit) = (percent(used), percent(limit));
+    (status, format!("{used} % used, limit {limit} %"))
 }
 
 impl From<DiskCheck> for Registration {
