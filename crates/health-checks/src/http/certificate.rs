@@ -3,12 +3,13 @@
 use std::time::{Duration, SystemTime};
 
 use x509_cert::certificate::{CertificateInner, Raw};
-use x509_cert::der::{Decode as _, Error};
+use x509_cert::der::Decode as _;
 use x509_cert::time::Time;
 
 const DAY: f64 = 86_400.0;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A certificate and its place in the chain.
+#[derive(Clone, Debug)]
 pub(super) struct Certificate {
     /// Both dates are durations since the Unix epoch.
     pub(super) not_before: Duration,
@@ -16,18 +17,21 @@ pub(super) struct Certificate {
     /// As in `CN=R3,O=Let's Encrypt,C=US`. It may be empty.
     pub(super) subject: String,
     pub(super) issuer: String,
+    /// Whether this is the server's own certificate.
+    pub(super) is_leaf: bool,
 }
 
 impl Certificate {
     /// Accepts certificates that violate RFC 5280 in other parts.
-    pub(super) fn parse(der: &[u8]) -> Result<Self, Error> {
-        let certificate = CertificateInner::<Raw>::from_der(der)?;
+    pub(super) fn parse(der: &[u8], is_leaf: bool) -> Option<Self> {
+        let certificate = CertificateInner::<Raw>::from_der(der).ok()?;
         let content = certificate.tbs_certificate();
-        Ok(Self {
+        Some(Self {
             not_before: content.validity().not_before.to_unix_duration(),
             not_after: content.validity().not_after.to_unix_duration(),
             subject: content.subject().to_string(),
             issuer: content.issuer().to_string(),
+            is_leaf,
         })
     }
 
@@ -78,12 +82,12 @@ mod tests {
         let mut params = rcgen::CertificateParams::new(["x.example".to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(2031, 2, 3);
         let own = params.self_signed(&key).unwrap();
-        let read = Certificate::parse(own.der()).unwrap();
+        let read = Certificate::parse(own.der(), true).unwrap();
         assert_eq!(read.issuer, read.subject);
         assert_eq!(read.subject, "CN=rcgen self signed cert");
         assert_eq!(date(read.not_after).unwrap(), "2031-02-03T00:00:00Z");
         for length in [0, 1, own.der().len() - 1] {
-            assert!(Certificate::parse(&own.der()[..length]).is_err());
+            assert!(Certificate::parse(&own.der()[..length], true).is_none());
         }
     }
 }

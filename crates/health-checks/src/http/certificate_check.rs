@@ -13,8 +13,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{CertificateError, Error as TlsError};
 
-use super::certificate::{date, days_between, unix_time};
-use super::chain::{self, ChainCertificate};
+use super::certificate::{Certificate, date, days_between, unix_time};
+use super::chain;
 use crate::clock;
 use crate::endpoint::{Endpoint, Quoted, is_name};
 use crate::limits::StatusLimits;
@@ -149,10 +149,9 @@ impl CertificateCheck {
         failed(&format!("cannot verify the {}", self.label()), error)
     }
 
-    /// `first` is the certificate that expires first.
-    fn outcome(&self, first: &ChainCertificate, now: SystemTime) -> Outcome {
+    /// `certificate` is the one that expires first.
+    fn outcome(&self, certificate: &Certificate, now: SystemTime) -> Outcome {
         let label = self.label();
-        let certificate = &first.certificate;
         let subject = &certificate.subject;
         let days = days_between(now, certificate.not_after);
         let (mut status, threshold) = self.limits.judge(days);
@@ -167,7 +166,7 @@ impl CertificateCheck {
         } else {
             format!("is valid for {days} days, limit {threshold}")
         };
-        let mut message = if first.is_leaf {
+        let mut message = if certificate.is_leaf {
             format!("{label} {validity}")
         } else {
             format!("{label} depends on `{subject}`, which {validity}")
@@ -237,19 +236,16 @@ impl From<CertificateCheck> for Registration {
 
 #[cfg(test)]
 mod tests {
-    use super::super::certificate::Certificate;
     use super::*;
     use crate::validation::problem;
 
-    fn certificate_for(days: u64) -> (ChainCertificate, SystemTime) {
+    fn certificate_for(days: u64) -> (Certificate, SystemTime) {
         let end = 1_927_843_200; // 2031-02-03T00:00:00Z
-        let leaf = ChainCertificate {
-            certificate: Certificate {
-                not_before: Duration::from_secs(end - 100 * 86_400),
-                not_after: Duration::from_secs(end),
-                subject: "CN=x.example".into(),
-                issuer: "CN=R3".into(),
-            },
+        let leaf = Certificate {
+            not_before: Duration::from_secs(end - 100 * 86_400),
+            not_after: Duration::from_secs(end),
+            subject: "CN=x.example".into(),
+            issuer: "CN=R3".into(),
             is_leaf: true,
         };
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(end - days * 86_400);
@@ -332,7 +328,7 @@ mod tests {
         ] {
             let (mut first, now) = certificate_for(days);
             first.is_leaf = false;
-            first.certificate.subject = "CN=R3".into();
+            first.subject = "CN=R3".into();
             let outcome = check.outcome(&first, now);
             let message = format!("certificate of x.example:443 {message}");
             assert_eq!((outcome.status(), outcome.message()), (status, &*message));

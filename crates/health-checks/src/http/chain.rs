@@ -9,24 +9,6 @@ use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 use super::certificate::{Certificate, unix_time};
 use crate::tls::provider;
 
-/// A certificate and its place in the chain.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct ChainCertificate {
-    pub(super) certificate: Certificate,
-    /// Whether this is the server's own certificate.
-    pub(super) is_leaf: bool,
-}
-
-impl ChainCertificate {
-    fn parse(der: &[u8], is_leaf: bool) -> Option<Self> {
-        let certificate = Certificate::parse(der).ok()?;
-        Some(Self {
-            certificate,
-            is_leaf,
-        })
-    }
-}
-
 /// The first certificate to expire on the path from the first of `presented` to one of `roots`. If
 /// there are several paths, the one that is valid for longest counts.
 ///
@@ -35,24 +17,24 @@ pub(super) fn first_to_expire(
     presented: &[CertificateDer<'_>],
     roots: &[CertificateDer<'_>],
     now: SystemTime,
-) -> Option<ChainCertificate> {
+) -> Option<Certificate> {
     let (leaf, others) = presented.split_first()?;
-    let parsed_leaf = ChainCertificate::parse(leaf, true)?;
+    let parsed_leaf = Certificate::parse(leaf, true)?;
     let anchors: Vec<(TrustAnchor<'_>, &CertificateDer<'_>)> = roots
         .iter()
         .filter_map(|root| Some((webpki::anchor_from_trusted_cert(root).ok()?, root)))
         .collect();
     let trusted: Vec<_> = anchors.iter().map(|(anchor, _)| anchor.clone()).collect();
-    let best = RefCell::new(None::<ChainCertificate>);
+    let best = RefCell::new(None::<Certificate>);
     let visit = |path: &VerifiedPath<'_>| {
         let intermediates = path
             .intermediate_certificates()
-            .filter_map(|cert| ChainCertificate::parse(&cert.der(), false));
+            .filter_map(|cert| Certificate::parse(&cert.der(), false));
         // Two roots may have the same key, if one was renewed.
         let root = anchors
             .iter()
             .filter(|(anchor, _)| anchor == path.anchor())
-            .filter_map(|(_, root)| ChainCertificate::parse(root, false))
+            .filter_map(|(_, root)| Certificate::parse(root, false))
             .max_by_key(expiry);
         let first = std::iter::once(parsed_leaf.clone())
             .chain(intermediates)
@@ -81,15 +63,13 @@ pub(super) fn first_to_expire(
 
 /// Returns the server's certificate or its issuer's, whichever expires first. Used if the trusted roots are
 /// not known.
-pub(super) fn first_to_expire_unverified(
-    presented: &[CertificateDer<'_>],
-) -> Option<ChainCertificate> {
+pub(super) fn first_to_expire_unverified(presented: &[CertificateDer<'_>]) -> Option<Certificate> {
     let (leaf, others) = presented.split_first()?;
-    let leaf = ChainCertificate::parse(leaf, true)?;
+    let leaf = Certificate::parse(leaf, true)?;
     let issuer = others
         .iter()
-        .filter_map(|der| ChainCertificate::parse(der, false))
-        .filter(|parsed| parsed.certificate.subject == leaf.certificate.issuer)
+        .filter_map(|der| Certificate::parse(der, false))
+        .filter(|parsed| parsed.subject == leaf.issuer)
         .max_by_key(expiry);
     std::iter::once(leaf).chain(issuer).min_by_key(expiry)
 }
@@ -98,13 +78,14 @@ pub(super) fn first_to_expire_unverified(
 pub(super) fn first_invalid(
     presented: &[CertificateDer<'_>],
     now: SystemTime,
-) -> Option<ChainCertificate> {
-    let parse =
-        |(index, der): (usize, &CertificateDer<'_>)| ChainCertificate::parse(der, index == 0);
-    let mut parsed = presented.iter().enumerate().filter_map(parse);
-    parsed.find(|parsed| !parsed.certificate.is_valid_at(now))
+) -> Option<Certificate> {
+    presented
+        .iter()
+        .enumerate()
+        .filter_map(|(index, der)| Certificate::parse(der, index == 0))
+        .find(|parsed| !parsed.is_valid_at(now))
 }
 
-fn expiry(parsed: &ChainCertificate) -> Duration {
-    parsed.certificate.not_after
+fn expiry(parsed: &Certificate) -> Duration {
+    parsed.not_after
 }
