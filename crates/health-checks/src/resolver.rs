@@ -3,6 +3,7 @@
 //! If the resolver hangs, each run would take one more thread of that pool, and the runtime could
 //! not shut down.
 
+use std::collections::HashSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
@@ -60,15 +61,8 @@ fn is_localhost(host: &str) -> bool {
 
 fn resolve(host: String, port: u16) -> Resolution {
     let found = (host.as_str(), port).to_socket_addrs();
-    let addresses = found.map(|found| {
-        let mut addresses = Vec::new();
-        for address in found {
-            if !addresses.contains(&address) {
-                addresses.push(address);
-            }
-        }
-        addresses
-    });
+    let mut seen = HashSet::new();
+    let addresses = found.map(|found| found.filter(|address| seen.insert(*address)).collect());
     Resolution {
         host,
         port,

@@ -85,11 +85,8 @@ impl Client {
             let client = configure(builder).build().map_err(without_url)?;
             let response = send(&client, &request, deadline).await?;
             let target = redirect::target(request.url(), response.status(), response.headers());
-            let target = match target.filter(|_| self.max_redirects > 0) {
-                Some(target) => Some(target?).filter(|target| self.may_follow(&request, target)),
-                None => None,
-            };
-            let Some(target) = target else {
+            let target = target.filter(|_| self.max_redirects > 0).transpose()?;
+            let Some(target) = target.filter(|target| self.may_follow(&request, target)) else {
                 let response = read(response, max_body_bytes, deadline).await?;
                 return Ok(BufferedResponse {
                     redirects,

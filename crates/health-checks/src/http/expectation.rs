@@ -56,42 +56,37 @@ impl Expectation {
         if let Some((name, _)) = missing {
             return Some(format!("without the expected header `{name}`"));
         }
-        self.body
-            .iter()
-            .find_map(|text| body_mismatch(response, text))
+        let (body, length) = (&response.body, response.body.len());
+        if self.body.iter().all(|text| contains(body, text)) {
+            None
+        } else if response.is_truncated {
+            Some(format!(
+                "without the expected text in the first {length} bytes of its body, the rest is not read"
+            ))
+        } else {
+            Some("without the expected text in its body".into())
+        }
     }
 }
 
 /// Formats statuses as in `200 to 299, 401`.
 fn ranges(statuses: &BTreeSet<u16>) -> String {
-    let mut ranges: Vec<(u16, u16)> = Vec::new();
-    for &status in statuses {
-        match ranges.last_mut() {
-            Some((_, end)) if *end + 1 == status => *end = status,
-            _ => ranges.push((status, status)),
-        }
-    }
-    let ranges = ranges.iter().map(|(start, end)| match end - start {
-        0 => start.to_string(),
-        _ => format!("{start} to {end}"),
+    let statuses: Vec<u16> = statuses.iter().copied().collect();
+    let runs = statuses.chunk_by(|status, next| status + 1 == *next);
+    let ranges = runs.filter_map(|run| match run {
+        [start, .., end] => Some(format!("{start} to {end}")),
+        _ => run.first().map(u16::to_string),
     });
     ranges.collect::<Vec<_>>().join(", ")
 }
 
 fn has_header(headers: &HeaderMap, name: &HeaderName, part: &str) -> bool {
     let mut values = headers.get_all(name).iter();
-    values.any(|value| memmem::find(value.as_bytes(), part.as_bytes()).is_some())
+    values.any(|value| contains(value.as_bytes(), part.as_bytes()))
 }
 
-fn body_mismatch(response: &BufferedResponse, expected: &[u8]) -> Option<String> {
-    let length = response.body.len();
-    match memmem::find(&response.body, expected) {
-        Some(_) => None,
-        None if response.is_truncated => Some(format!(
-            "without the expected text in the first {length} bytes of its body, the rest is not read"
-        )),
-        None => Some("without the expected text in its body".into()),
-    }
+fn contains(bytes: &[u8], part: &[u8]) -> bool {
+    memmem::find(bytes, part).is_some()
 }
 
 #[cfg(test)]
