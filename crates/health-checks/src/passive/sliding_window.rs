@@ -1,5 +1,6 @@
 //! Counts and latencies in a sliding window of ten buckets.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
@@ -32,14 +33,6 @@ impl SampleStats {
         }
     }
 
-    /// Removes all samples, but keeps the memory.
-    fn clear(&mut self) {
-        (self.samples, self.errors) = (0, 0);
-        if let Some(latencies) = &mut self.latencies {
-            latencies.reset();
-        }
-    }
-
     /// Adds the counts of `other`.
     fn add(&mut self, other: &Self) {
         self.samples = self.samples.saturating_add(other.samples);
@@ -66,35 +59,25 @@ impl SampleStats {
 #[derive(Debug)]
 pub(super) struct SlidingWindow {
     bucket_length: Duration,
-    /// Each bucket with its number. Bucket 0 begins at time zero.
-    buckets: Vec<(u64, SampleStats)>,
+    /// The buckets by their number. Bucket 0 begins at time zero.
+    buckets: BTreeMap<u64, SampleStats>,
 }
 
 impl SlidingWindow {
     pub(super) fn new(length: Duration) -> Self {
         Self {
             bucket_length: (length / BUCKETS).max(Duration::from_nanos(1)),
-            buckets: Vec::new(),
+            buckets: BTreeMap::new(),
         }
     }
 
     /// Counts one sample at `now`, the time since a fixed moment.
     pub(super) fn record(&mut self, now: Duration, ok: bool, latency: Duration) {
         let number = self.number(now);
-        if let Some((_, counts)) = self.buckets.iter_mut().find(|(at, _)| *at == number) {
-            return counts.record(ok, latency);
+        if !self.buckets.contains_key(&number) {
+            self.buckets.retain(|at, _| within(*at, number));
         }
-        // The memory of an expired bucket is reused.
-        let old = self.buckets.iter_mut().find(|(at, _)| !within(*at, number));
-        if let Some((at, counts)) = old {
-            *at = number;
-            counts.clear();
-            counts.record(ok, latency);
-        } else {
-            let mut counts = SampleStats::default();
-            counts.record(ok, latency);
-            self.buckets.push((number, counts));
-        }
+        self.buckets.entry(number).or_default().record(ok, latency);
     }
 
     /// The sum of the window that ends at `now`.
@@ -110,7 +93,7 @@ impl SlidingWindow {
     }
 
     fn number(&self, now: Duration) -> u64 {
-        let number = now.as_nanos() / self.bucket_length.as_nanos().max(1);
+        let number = now.as_nanos() / self.bucket_length.as_nanos();
         u64::try_from(number).unwrap_or(u64::MAX)
     }
 }
@@ -163,8 +146,8 @@ mod tests {
         assert_eq!(window.buckets.len(), BUCKETS as usize);
         let bytes: usize = window
             .buckets
-            .iter()
-            .filter_map(|(_, counts)| counts.latencies.as_ref())
+            .values()
+            .filter_map(|counts| counts.latencies.as_ref())
             .map(|histogram| histogram.distinct_values() * size_of::<u32>())
             .sum();
         assert!(bytes <= BUCKETS as usize * 15_000, "{bytes}");
