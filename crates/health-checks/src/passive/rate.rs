@@ -87,14 +87,7 @@ impl Default for RateCheck {
 impl RateCheck {
     /// Creates a check over a window of one minute.
     pub fn new() -> Self {
-        Self {
-            recorder: RateRecorder::new(WINDOW),
-            window: WINDOW,
-            min_samples: MIN_SAMPLES,
-            errors: ERROR_LIMITS,
-            quantile: QUANTILE,
-            latency: LATENCY_LIMITS,
-        }
+        Self::with_window(WINDOW)
     }
 
     /// Creates a check over a window of `length`. A longer window suits a service with little traffic; a shorter one
@@ -105,7 +98,10 @@ impl RateCheck {
         Self {
             recorder: RateRecorder::new(length),
             window: length,
-            ..Self::new()
+            min_samples: MIN_SAMPLES,
+            errors: ERROR_LIMITS,
+            quantile: QUANTILE,
+            latency: LATENCY_LIMITS,
         }
     }
 
@@ -234,24 +230,14 @@ impl RateCheck {
     }
 
     fn too_few(&self, samples: u64, errors: u64) -> (Status, String) {
-        let status = if errors > 0 {
-            Status::Degraded
-        } else {
-            Status::Healthy
-        };
-        let window = HumanDuration(self.window);
-        let message = match (samples, errors) {
-            (0, _) => format!("no traffic in the last {window}"),
-            (_, 0) => format!(
-                "{samples} samples in the last {window}; the limits apply from {} samples",
-                self.min_samples
-            ),
-            _ => format!(
-                "{errors} errors in {samples} samples in the last {window}; the limits apply from {} samples",
-                self.min_samples
-            ),
-        };
-        (status, message)
+        let (window, min) = (HumanDuration(self.window), self.min_samples);
+        let few =
+            format!("{samples} samples in the last {window}; the limits apply from {min} samples");
+        match (samples, errors) {
+            (0, _) => (Status::Healthy, format!("no traffic in the last {window}")),
+            (_, 0) => (Status::Healthy, few),
+            _ => (Status::Degraded, format!("{errors} errors in {few}")),
+        }
     }
 }
 
