@@ -330,9 +330,11 @@ mod sealed {
     impl<R: super::Reading> SealedReading for Result<R, BoxError> {}
 
     pub trait Sealed {
-        const IS_INTEGER: bool;
+        const IS_INTEGER: bool = false;
 
-        fn is_finite(&self) -> bool;
+        fn is_finite(&self) -> bool {
+            true
+        }
 
         /// Formats the number for a message.
         fn text(self) -> String;
@@ -348,10 +350,6 @@ macro_rules! integers {
 
         impl sealed::Sealed for $integer {
             const IS_INTEGER: bool = true;
-
-            fn is_finite(&self) -> bool {
-                true
-            }
 
             fn text(self) -> String {
                 self.to_string()
@@ -371,8 +369,6 @@ macro_rules! floats {
         $(impl Number for $float {}
 
         impl sealed::Sealed for $float {
-            const IS_INTEGER: bool = false;
-
             fn is_finite(&self) -> bool {
                 <$float>::is_finite(*self)
             }
@@ -393,12 +389,6 @@ floats!(f32 f64);
 impl Number for Duration {}
 
 impl sealed::Sealed for Duration {
-    const IS_INTEGER: bool = false;
-
-    fn is_finite(&self) -> bool {
-        true
-    }
-
     fn text(self) -> String {
         HumanDuration(self).to_string()
     }
