@@ -2,6 +2,8 @@
 
 mod sntp;
 
+use std::collections::BTreeMap;
+use std::error::Error as _;
 use std::net::Ipv6Addr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -96,10 +98,7 @@ impl NtpDriftCheck {
                 Ok(answer) => answers.push((server, answer)),
                 Err(error) => {
                     failed.push(format!("{server}: {error}"));
-                    errors.extend(
-                        std::error::Error::source(&error)
-                            .map(|source| format!("{server}: {source}")),
-                    );
+                    errors.extend(error.source().map(|source| format!("{server}: {source}")));
                 }
             }
         }
@@ -135,7 +134,6 @@ impl NtpDriftCheck {
         let (agreeing, outvoted): (Vec<_>, Vec<_>) = answers.iter().partition(|(_, answer)| {
             (answer.offset_ms - median).abs() <= tolerance + answer.uncertainty_ms
         });
-        let names: Vec<&str> = outvoted.iter().map(|(server, _)| *server).collect();
         if agreeing.len() * 2 <= answers.len() {
             return Outcome::unhealthy(format!(
                 "{} NTP servers contradict each other",
@@ -145,26 +143,21 @@ impl NtpDriftCheck {
 
         let (status, limit) = self.limits.judge(median.abs());
         let side = if median > 0.0 { "behind" } else { "ahead of" };
-        let (drift, limit) = (
-            HumanDuration::from_millis(median.abs()),
-            HumanDuration::from_millis(limit),
-        );
-        let wrong = if names.is_empty() {
-            String::new()
-        } else {
-            format!("; outvoted: {}", names.join(", "))
-        };
-        let message = format!("the clock is {drift} {side} NTP, limit {limit}{wrong}");
+        let drift = HumanDuration::from_millis(median.abs());
+        let limit = HumanDuration::from_millis(limit);
+        let mut message = format!("the clock is {drift} {side} NTP, limit {limit}");
+        if !outvoted.is_empty() {
+            let names: Vec<&str> = outvoted.iter().map(|(server, _)| *server).collect();
+            message = format!("{message}; outvoted: {}", names.join(", "));
+        }
         let uncertainties = agreeing.iter().map(|(_, answer)| answer.uncertainty_ms);
+        let uncertainty = uncertainties.fold(f64::INFINITY, f64::min);
         // Adding zero makes a negative zero positive.
         let rounded = |ms: f64| (ms * 1000.0).round() / 1000.0 + 0.0;
         Outcome::new(status, message)
             .detail("drift_ms", rounded(-median))
-            .detail(
-                "uncertainty_ms",
-                rounded(uncertainties.fold(f64::INFINITY, f64::min)),
-            )
-            .detail("outvoted", names.len())
+            .detail("uncertainty_ms", rounded(uncertainty))
+            .detail("outvoted", outvoted.len())
     }
 }
 
@@ -192,14 +185,9 @@ impl Check for NtpDriftCheck {
             let server = Arc::clone(server);
             requests.spawn(async move { (index, server.query(deadline).await) });
         }
-        let mut results = requests.join_all().await;
-        results.sort_by_key(|(index, _)| *index);
+        let results: BTreeMap<_, _> = requests.join_all().await.into_iter().collect();
         let names = servers.iter().map(|server| server.name.as_str());
-        self.outcome(
-            names
-                .zip(results.into_iter().map(|(_, result)| result))
-                .collect(),
-        )
+        self.outcome(names.zip(results.into_values()).collect())
     }
 
     fn validate(&self) -> Result<(), String> {

@@ -100,8 +100,9 @@ async fn query_address(address: SocketAddr, deadline: Instant) -> Result<ClockSa
     // Sent instead of the client's time, which another host could guess.
     let cookie = getrandom::u64().map_err(|error| SntpError::Unreachable(error.into()))?;
     let (wall, begin) = (clock::wall(), clock::instant());
-    let sent = socket.send(&request(cookie)).await;
-    sent.map_err(SntpError::Unreachable)?;
+    let sending = socket.send(&request(cookie)).await;
+    sending.map_err(SntpError::Unreachable)?;
+    let sent = Timestamp::from_system_time(wall);
     let mut timeout = SntpError::Timeout;
     loop {
         let mut datagram = [0; LENGTH];
@@ -112,12 +113,7 @@ async fn query_address(address: SocketAddr, deadline: Instant) -> Result<ClockSa
         // Measured by the monotonic clock, because the wall clock may be set during the query.
         let now = wall + clock::instant().saturating_duration_since(begin);
         let answer = if length == LENGTH {
-            read(
-                &datagram,
-                cookie,
-                Timestamp::from_system_time(wall),
-                Timestamp::from_system_time(now),
-            )
+            read(&datagram, cookie, sent, Timestamp::from_system_time(now))
         } else {
             Err(SntpError::UnrelatedPacket)
         };
