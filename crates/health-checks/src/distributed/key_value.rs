@@ -224,13 +224,9 @@ struct KeyValueRunner {
 impl Check for KeyValueRunner {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let started = clock::instant();
-        let before = |divisor| Deadline {
-            started,
-            at: clock::before(started, cx.deadline(), divisor),
-        };
-        let deadline = before(DELETE_TIME_DIVISOR);
+        let deadline = Deadline::new(started, cx, DELETE_TIME_DIVISOR);
+        let end = Deadline::new(started, cx, clock::ONE_TWENTIETH);
         let mut reads = 0;
-        let end = before(clock::ONE_TWENTIETH);
         let earlier_key = self.delete(deadline, true).await;
         let has_new_key = earlier_key.is_ok();
         let result = match earlier_key {

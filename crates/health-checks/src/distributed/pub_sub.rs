@@ -205,16 +205,11 @@ struct Arrival {
 impl Check for PubSubCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let started = clock::instant();
-        let last = clock::before(started, cx.deadline(), CLOSE_TIME_DIVISOR);
-        let wait = started.checked_add(self.wait);
-        let deadline = Deadline {
-            started,
-            at: wait.map_or(last, |wait| last.min(wait)),
-        };
-        let close_deadline = Deadline {
-            started,
-            at: clock::before(started, cx.deadline(), clock::ONE_TWENTIETH),
-        };
+        let mut deadline = Deadline::new(started, cx, CLOSE_TIME_DIVISOR);
+        if let Some(max_wait) = started.checked_add(self.wait) {
+            deadline.at = deadline.at.min(max_wait);
+        }
+        let close_deadline = Deadline::new(started, cx, clock::ONE_TWENTIETH);
         let mut others = 0;
         let subscribing = self.pub_sub.subscribe(&self.topic);
         // The subscription ends with the run, also if the run is dropped.

@@ -4,9 +4,10 @@ use std::fmt;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-use health_core::{BoxError, Outcome, Status};
+use health_core::{BoxError, CheckContext, Outcome, Status};
 use tokio::time::timeout_at;
 
+use crate::clock;
 use crate::duration::{HumanDuration, millis};
 use crate::limits::StatusLimits;
 use crate::validation::Validation;
@@ -34,11 +35,17 @@ pub(super) fn arrived(what: &str, latency: Duration, limits: StatusLimits<Durati
 /// The start and the deadline of a round trip.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Deadline {
-    pub(super) started: Instant,
+    started: Instant,
     pub(super) at: Instant,
 }
 
 impl Deadline {
+    /// A deadline that leaves the time of the run, divided by `divisor`, for the steps after it.
+    pub(super) fn new(started: Instant, cx: &CheckContext, divisor: u32) -> Self {
+        let at = clock::before(started, cx.deadline(), divisor);
+        Self { started, at }
+    }
+
     /// Awaits a step until the deadline.
     pub(super) async fn limit<T>(
         self,
