@@ -196,17 +196,16 @@ async fn fetch_recent(shared: &Shared, newest: u64) -> Result<(), StoreError> {
 }
 
 /// Reads the whole log, with this member's queued actions if the store accepts them.
-async fn read_for_operator(shared: &Shared) -> Result<Segments, CommandError> {
+async fn read_for_operator(shared: &Shared) -> Result<Segments, String> {
     let _ = flush(shared).await;
-    let failed =
-        |error| CommandError::new(format!("cannot read the audit log from the store: {error}"));
+    let failed = |error| format!("cannot read the audit log from the store: {error}");
     Ok(read_all(shared).await.map_err(failed)?.0)
 }
 
-pub(super) async fn show(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError> {
+pub(super) async fn show(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
     let segments = read_for_operator(&shared).await?;
     if segments.is_empty() && shared.admin.keys.is_empty() {
-        return Err(CommandError::new(NO_KEY));
+        return Err(NO_KEY.to_owned());
     }
     let entries = segments
         .range(chain::oldest_retained(&segments)..)
@@ -228,21 +227,15 @@ pub(super) struct VerifyRequest {
     heads: Option<String>,
 }
 
-pub(super) async fn verify(
-    shared: Arc<Shared>,
-    request: VerifyRequest,
-) -> Result<Value, CommandError> {
+pub(super) async fn verify(shared: Arc<Shared>, request: VerifyRequest) -> Result<Value, String> {
     if shared.admin.keys.is_empty() {
-        return Err(CommandError::new(NO_KEY));
+        return Err(NO_KEY.to_owned());
     }
     let segments = read_for_operator(&shared).await?;
-    let entries = chain::verify(&segments, &shared.admin.keys, request.heads.as_deref())
-        .map_err(CommandError::new)?;
-    let last = entries.last().ok_or_else(|| {
-        CommandError::new(
-            "the audit log is empty: it was removed, or the cluster has not had a leader yet",
-        )
-    })?;
+    let entries = chain::verify(&segments, &shared.admin.keys, request.heads.as_deref())?;
+    let last = entries
+        .last()
+        .ok_or("the audit log is empty: it was removed, or the cluster has not had a leader yet")?;
     let result = match request.heads {
         Some(_) => "intact",
         None => "intact up to its head; pass --head to detect a cut-off end",

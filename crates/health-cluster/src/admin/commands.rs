@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use health_core::extension::{Command, CommandError, Extension, Role, Section};
-use health_core::integration::AuditLog;
-use health_core::integration::MaintenanceRequest;
+use health_core::integration::{AuditLog, MaintenanceRequest};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -32,9 +32,7 @@ impl Extension for AdminExtension {
                 .is_ok_and(|request| request.force && request.is_for(&me))
         };
         vec![
-            self.command("members", Role::Viewer, |shared, _: Value| async move {
-                Ok(members(&shared))
-            }),
+            self.command("members", Role::Viewer, members),
             self.command(MaintenanceRequest::COMMAND, Role::Operator, maintenance)
                 .urgent_if(is_forced_here),
             self.command("step-down", Role::Operator, step_down),
@@ -61,16 +59,17 @@ impl AdminExtension {
     ) -> Command
     where
         A: DeserializeOwned + 'static,
-        F: Future<Output = Result<Value, CommandError>> + Send + 'static,
+        F: Future<Output = Result<Value, String>> + Send + 'static,
     {
         let shared = Arc::clone(&self.0);
         Command::new(name, role, move |_, arguments| {
-            handler(Arc::clone(&shared), arguments)
+            handler(Arc::clone(&shared), arguments).map_err(CommandError::new)
         })
     }
 }
 
-fn members(shared: &Shared) -> Value {
+#[allow(clippy::unused_async, reason = "a handler returns a future")]
+async fn members(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
     let state = shared.cluster_state();
     let rows = state.members.iter().map(|member| {
         json!({
@@ -80,13 +79,10 @@ fn members(shared: &Shared) -> Value {
             "jobs": member.jobs.keys().collect::<Vec<_>>(), "seen": member.seen.map(|seen| seen.as_secs()),
         })
     });
-    rows.collect()
+    Ok(rows.collect())
 }
 
-async fn maintenance(
-    shared: Arc<Shared>,
-    request: MaintenanceRequest,
-) -> Result<Value, CommandError> {
+async fn maintenance(shared: Arc<Shared>, request: MaintenanceRequest) -> Result<Value, String> {
     let name = request.member.as_deref().unwrap_or(&shared.me.name);
     let reason = request.reason();
     let reason = reason.map(|text| shared.redaction.line(text).chars().take(256).collect());
@@ -121,38 +117,36 @@ async fn maintenance(
         Some(heartbeat) if heartbeat.notices.maintenance == version => {
             describe(&heartbeat.member, request.on)
         }
-        Some(_) => Err(CommandError::new(format!(
+        Some(_) => Err(format!(
             "the maintenance of `{name}` has expired, or a later command has changed it"
-        ))),
-        None => Err(CommandError::new(format!(
+        )),
+        None => Err(format!(
             "the change is stored, but `{name}` has not confirmed it; it applies when the member returns"
-        ))),
+        )),
     }
 }
 
 /// The result of a command that has turned the maintenance of `member` on or off.
-fn describe(member: &Member, on: bool) -> Result<Value, CommandError> {
+fn describe(member: &Member, on: bool) -> Result<Value, String> {
     match &member.maintenance {
-        Some(reason) if !on => Err(CommandError::new(format!(
+        Some(reason) if !on => Err(format!(
             "a maintenance file or the application keeps the node in maintenance: {reason}"
-        ))),
-        None if on && member.ready => Err(CommandError::new(format!(
+        )),
+        None if on && member.ready => Err(format!(
             "the maintenance has already expired by the clock of `{}`",
             member.id
-        ))),
+        )),
         reason => Ok(json!({ "member": member.id, "ready": member.ready, "maintenance": reason })),
     }
 }
 
-async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError> {
-    let lease = shared
-        .store
-        .get::<LeaseRecord>(keys::LEADER, shared.timings.lease)
-        .await
-        .map_err(store_failed)?;
+async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
+    let (store, limit) = (&shared.store, shared.timings.lease);
+    let lease = store.get::<LeaseRecord>(keys::LEADER, limit).await;
     let (leader, epoch) = lease
+        .map_err(store_failed)?
         .and_then(|(_, lease)| Some((lease.leader?.name, lease.epoch)))
-        .ok_or_else(|| CommandError::new("the cluster has no leader at the moment"))?;
+        .ok_or("the cluster has no leader at the moment")?;
     change(&shared, |desired, members| {
         // A job that the successor lacks would stop running.
         let leading = members.iter().filter(|member| member.id == leader);
@@ -173,10 +167,10 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError>
     });
     match successor.await {
         Some((name, epoch)) if name != leader => Ok(json!({ "leader": name, "epoch": epoch })),
-        _ => Err(CommandError::new(format!(
+        _ => Err(format!(
             "`{leader}` was asked to step down in epoch {epoch}, but no other member has taken over yet; \
              its jobs may still be running"
-        ))),
+        )),
     }
 }
 
@@ -185,7 +179,7 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, CommandError>
 async fn change(
     shared: &Shared,
     edit: impl Fn(&mut DesiredState, &[Member]) -> Result<(), String>,
-) -> Result<DesiredState, CommandError> {
+) -> Result<DesiredState, String> {
     let (store, limit) = (&shared.store, shared.timings.lease);
     let may_be_stored = AtomicBool::new(false);
     let attempt = || async {
@@ -193,7 +187,7 @@ async fn change(
         let stored = store.get::<DesiredState>(keys::DESIRED, limit).await;
         let (version, desired) = stored.map_err(store_failed)?.unzip();
         let (mut desired, members) = (desired.unwrap_or_default(), read_members(shared).await?);
-        edit(&mut desired, &members).map_err(CommandError::new)?;
+        edit(&mut desired, &members)?;
         desired.revise(announced);
         let before = may_be_stored.swap(true, Ordering::Relaxed);
         let written = store.put(keys::DESIRED, version.as_ref(), &desired, limit);
@@ -213,22 +207,19 @@ async fn change(
         }
     };
     let result = poll(shared, || async { attempt().await.transpose() }).await;
-    match result.unwrap_or_else(|| Err(CommandError::new("timed out writing to the store"))) {
-        Err(error) if may_be_stored.into_inner() => Err(CommandError::new(format!(
+    match result.unwrap_or_else(|| Err("timed out writing to the store".to_owned())) {
+        Err(error) if may_be_stored.into_inner() => Err(format!(
             "{error}; the change may have been stored, so check the members"
-        ))),
+        )),
         result => result,
     }
 }
 
 /// Reads the store, because the member list may not show the effect of the latest command yet. A member is ready only
 /// if it is known to run. This member counts with its current state, which may be newer than its heartbeat.
-async fn read_members(shared: &Shared) -> Result<Vec<Member>, CommandError> {
-    let heartbeats = shared
-        .store
-        .list::<Heartbeat>(keys::MEMBERS, shared.timings.lease)
-        .await
-        .map_err(store_failed)?;
+async fn read_members(shared: &Shared) -> Result<Vec<Member>, String> {
+    let heartbeats = shared.store.list(keys::MEMBERS, shared.timings.lease).await;
+    let heartbeats: Vec<Heartbeat> = heartbeats.map_err(store_failed)?;
     let (me, now) = (shared.member(), shared.clock.now());
     let state = shared.lock();
     let others = heartbeats
@@ -277,9 +268,8 @@ async fn poll<T, F: Future<Output = Option<T>>>(
     timeout(limit, repeat).await.ok()
 }
 
-#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn store_failed(error: StoreError) -> CommandError {
-    CommandError::new(format!(
+fn store_failed(error: impl std::fmt::Display) -> String {
+    format!(
         "the store is unavailable: {error}; only local maintenance with --force works without it"
-    ))
+    )
 }
