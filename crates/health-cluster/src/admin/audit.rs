@@ -81,39 +81,23 @@ pub(crate) async fn flush(shared: &Shared) -> Result<(), StoreError> {
 
 /// Appends queued actions with one compare-and-set.
 async fn append(shared: &Shared, latest: &mut Option<u64>) -> Result<(), StoreError> {
-    let limit = shared.timings.lease;
+    let (store, limit) = (&shared.store, shared.timings.lease);
     let (mut segments, versions) = read_end(shared, *latest).await?;
     // The response to an earlier write may have been lost.
     acknowledge(shared, &segments);
     let queued = shared.admin.actions().queued.clone();
-    let Some(signing_key) = shared.admin.keys.last().filter(|_| !queued.is_empty()) else {
-        delete_expired(shared, &segments).await;
-        return Ok(());
-    };
-    let segment = chain::append(&mut segments, queued, signing_key);
-    shared
-        .store
-        .put(
-            &key(segment),
-            versions.get(&segment),
-            &segments.get(&segment),
-            limit,
-        )
-        .await?;
-    *latest = Some(segment);
-    acknowledge(shared, &segments);
-    delete_expired(shared, &segments).await;
-    Ok(())
-}
-
-async fn delete_expired(shared: &Shared, segments: &Segments) {
-    for (expired, _) in segments.range(..chain::oldest_retained(segments)) {
-        // After a failure, the start of the next segment tries again.
-        let _ = shared
-            .store
-            .delete(&key(*expired), shared.timings.lease)
-            .await;
+    if let Some(signing_key) = shared.admin.keys.last().filter(|_| !queued.is_empty()) {
+        let segment = chain::append(&mut segments, queued, signing_key);
+        let (version, entries) = (versions.get(&segment), segments.get(&segment));
+        store.put(&key(segment), version, &entries, limit).await?;
+        *latest = Some(segment);
+        acknowledge(shared, &segments);
     }
+    for (expired, _) in segments.range(..chain::oldest_retained(&segments)) {
+        // After a failure, the start of the next segment tries again.
+        let _ = store.delete(&key(*expired), limit).await;
+    }
+    Ok(())
 }
 
 /// Removes the stored actions from the queue, and logs their heads.
@@ -129,11 +113,8 @@ fn acknowledge(shared: &Shared, segments: &Segments) {
         tracing::info!(target: "health::audit", head = %entry.head(), "stored an audit entry");
         shared.lock().notices.audited = Some((shared.clock.unix_ms(), entry.number));
         if dropped > 0 {
-            shared.audit(
-                &shared.me.name,
-                "audit-overflow",
-                &format!("{dropped} entries are only in the log output"),
-            );
+            let result = format!("{dropped} entries are only in the log output");
+            shared.audit(&shared.me.name, "audit-overflow", &result);
         }
     }
 }
@@ -146,12 +127,9 @@ type Snapshot = (Segments, BTreeMap<u64, Version>);
 
 /// Reads the `latest` segment if it still has room, and otherwise all segments.
 async fn read_end(shared: &Shared, latest: Option<u64>) -> Result<Snapshot, StoreError> {
+    let (store, limit) = (&shared.store, shared.timings.lease);
     if let Some(segment) = latest {
-        match shared
-            .store
-            .get::<Vec<Entry>>(&key(segment), shared.timings.lease)
-            .await
-        {
+        match store.get::<Vec<Entry>>(&key(segment), limit).await {
             Ok(Some((version, entries))) if chain::next_in(segment, &entries).is_some() => {
                 return Ok(([(segment, entries)].into(), [(segment, version)].into()));
             }
@@ -163,10 +141,8 @@ async fn read_end(shared: &Shared, latest: Option<u64>) -> Result<Snapshot, Stor
 }
 
 async fn read_all(shared: &Shared) -> Result<Snapshot, StoreError> {
-    let records = shared
-        .store
-        .records(keys::AUDIT, shared.timings.lease)
-        .await?;
+    let (store, limit) = (&shared.store, shared.timings.lease);
+    let records = store.records(keys::AUDIT, limit).await?;
     let segments = records.into_iter().filter_map(|(name, record)| {
         let segment = u64::from(name.strip_prefix(keys::AUDIT)?.parse::<u32>().ok()?);
         let entries: Vec<Entry> = serde_json::from_slice(&record.value).unwrap_or_default();
@@ -176,22 +152,15 @@ async fn read_all(shared: &Shared) -> Result<Snapshot, StoreError> {
 }
 
 async fn fetch_recent(shared: &Shared, newest: u64) -> Result<(), StoreError> {
+    let (store, limit) = (&shared.store, shared.timings.lease);
+    let oldest = newest.saturating_sub(RECENT as u64);
     let mut entries = Vec::new();
-    for segment in
-        chain::segment_of(newest.saturating_sub(RECENT as u64))..=chain::segment_of(newest)
-    {
-        let record = shared
-            .store
-            .get::<Vec<Entry>>(&key(segment), shared.timings.lease)
-            .await?;
+    for segment in chain::segment_of(oldest)..=chain::segment_of(newest) {
+        let record = store.get::<Vec<Entry>>(&key(segment), limit).await?;
         entries.extend(record.into_iter().flat_map(|(_, entries)| entries));
     }
-    shared.admin.actions().recent = entries
-        .into_iter()
-        .rev()
-        .take(RECENT)
-        .map(|entry| entry.action)
-        .collect();
+    let recent = entries.into_iter().rev().take(RECENT);
+    shared.admin.actions().recent = recent.map(|entry| entry.action).collect();
     Ok(())
 }
 
@@ -207,10 +176,7 @@ pub(super) async fn show(shared: Arc<Shared>, _: Value) -> Result<Value, String>
     if segments.is_empty() && shared.admin.keys.is_empty() {
         return Err(NO_KEY.to_owned());
     }
-    let entries = segments
-        .range(chain::oldest_retained(&segments)..)
-        .flat_map(|(_, entries)| entries);
-    let rows = entries.map(|Entry { number, action, .. }| {
+    let rows = chain::retained(&segments).map(|Entry { number, action, .. }| {
         json!({
             "entry": number, "when": rfc3339(action.unix_ms), "member": action.member,
             "who": action.who, "what": action.what, "result": action.result,

@@ -73,19 +73,9 @@ impl AuditKey {
             what,
             result,
         } = &entry.action;
-        self.sign(
-            &json!([
-                entry.number,
-                entry.previous,
-                id,
-                unix_ms,
-                member,
-                who,
-                what,
-                result
-            ])
-            .to_string(),
-        )
+        let (number, previous) = (entry.number, &entry.previous);
+        let signed = json!([number, previous, id, unix_ms, member, who, what, result]);
+        self.sign(&signed.to_string())
     }
 
     /// Compares the MACs of both MACs, so the time of the comparison reveals nothing.
@@ -108,18 +98,19 @@ pub(super) fn segment_of(number: u64) -> u64 {
 
 /// The number of the next entry in `segment`; `None` if the segment is full or unreadable.
 pub(super) fn next_in(segment: u64, entries: &[Entry]) -> Option<u64> {
-    entries
-        .last()?
-        .number
-        .checked_add(1)
-        .filter(|next| segment_of(*next) == segment)
+    let next = entries.last()?.number.checked_add(1)?;
+    (segment_of(next) == segment).then_some(next)
 }
 
 pub(super) fn oldest_retained(segments: &Segments) -> u64 {
-    segments
-        .keys()
-        .next_back()
-        .map_or(0, |newest| newest.saturating_sub(RETAINED_SEGMENTS))
+    let newest = segments.keys().next_back().copied().unwrap_or(0);
+    newest.saturating_sub(RETAINED_SEGMENTS)
+}
+
+/// The entries that have not expired, oldest first.
+pub(super) fn retained(segments: &Segments) -> impl Iterator<Item = &Entry> {
+    let retained = segments.range(oldest_retained(segments)..);
+    retained.flat_map(|(_, entries)| entries)
 }
 
 /// Appends as many of `actions` as fit into one segment, and returns its number. A damaged log is continued.
@@ -155,8 +146,7 @@ pub(super) fn verify<'a>(
     keys: &[AuditKey],
     heads: Option<&str>,
 ) -> Result<Vec<&'a Entry>, String> {
-    let retained = segments.range(oldest_retained(segments)..);
-    let entries: Vec<_> = retained.flat_map(|(_, entries)| entries).collect();
+    let entries: Vec<_> = retained(segments).collect();
     let damage = verify_chain(segments, keys)
         .and_then(|()| heads.map_or(Ok(()), |heads| verify_heads(&entries, heads)));
     match (damage, describe_unverifiable(&entries, keys)) {
@@ -183,15 +173,10 @@ fn verify_chain(segments: &Segments, keys: &[AuditKey]) -> Result<(), String> {
                 return Err(format!("entry {number} was changed"));
             }
             if entry.number != number || segment_of(number) != *segment {
-                let exists = entry.number < number
-                    || segments
-                        .values()
-                        .flatten()
-                        .any(|other| other.number == number);
-                return Err(format!(
-                    "entry {number} was {}",
-                    if exists { "reordered" } else { "removed" }
-                ));
+                let mut all = segments.values().flatten();
+                let exists = entry.number < number || all.any(|other| other.number == number);
+                let damage = if exists { "reordered" } else { "removed" };
+                return Err(format!("entry {number} was {damage}"));
             }
             if previous.is_some_and(|mac| mac != &entry.previous) {
                 return Err(format!(

@@ -67,13 +67,6 @@ impl Admin {
         self.applied.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// An identifier that is unique in the cluster.
-    fn next_id(&self, me: &MemberId) -> String {
-        let mut actions = self.actions();
-        actions.ids += 1;
-        format!("{}-{}", me.incarnation, actions.ids)
-    }
-
     /// Makes the tasks look at the latest heartbeats.
     pub(crate) fn wake(&self) {
         self.wake_audit.notify_one();
@@ -82,15 +75,17 @@ impl Admin {
 
     pub(crate) fn enqueue(&self, me: &MemberId, unix_ms: u64, texts: [String; 3]) {
         let [who, what, result] = texts.map(|text| truncate(&text, MAX_TEXT).to_owned());
+        let mut actions = self.actions();
+        actions.ids += 1;
         let action = Action {
-            id: self.next_id(me),
+            // Unique in the cluster.
+            id: format!("{}-{}", me.incarnation, actions.ids),
             unix_ms,
             member: me.name.clone(),
             who,
             what,
             result,
         };
-        let mut actions = self.actions();
         actions.recent.push_front(action.clone());
         actions.recent.truncate(RECENT);
         if actions.queued.len() == MAX_QUEUED {
