@@ -8,19 +8,15 @@ pub(crate) mod commands;
 pub(crate) mod coordinator;
 pub(crate) mod document;
 mod records;
-mod subscriber;
-mod validator;
+pub(crate) mod subscriber;
+pub(crate) mod validator;
 
-use std::sync::Arc;
-
-use health_core::ReporterSpec;
-use health_core::integration::forbid_restart;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch::Receiver;
 
 use crate::cluster::Cluster;
 use subscriber::Subscriber;
-use validator::{Spawn, Validator, spawn_thread};
+use validator::{Validator, spawn_thread};
 
 impl Cluster {
     /// Registers the shared JSON document `name`, and returns a receiver of its active version.
@@ -80,37 +76,9 @@ impl Cluster {
     where
         T: Default + DeserializeOwned + Send + Sync + 'static,
     {
-        let (receiver, task) = self.subscribe_config(name, validate, spawn_thread).await?;
-        self.health.spawn(task);
+        let validator = Validator::new(validate, spawn_thread);
+        let (subscriber, receiver) = Subscriber::register(self, name, validator).await?;
+        self.health.spawn(subscriber.run());
         Ok(receiver)
-    }
-
-    /// The receiver of [`register_config`](Self::register_config), and the future that its task runs.
-    pub(crate) async fn subscribe_config<T, V>(
-        &self,
-        name: &str,
-        validate: V,
-        spawn: Spawn,
-    ) -> Result<
-        (
-            Receiver<Option<T>>,
-            impl Future<Output = ()> + Send + use<T, V>,
-        ),
-        health_core::Error,
-    >
-    where
-        T: Default + DeserializeOwned + Send + Sync + 'static,
-        V: Fn(&T) -> Result<(), String> + Send + Sync + 'static,
-    {
-        let spec = ReporterSpec::new(subscriber::check_name(name)).critical();
-        let reporter = self.health.register_reporter(forbid_restart(spec))?;
-        let (mut subscriber, receiver) = Subscriber::new(
-            Arc::clone(&self.shared),
-            name,
-            Validator::new(validate, spawn),
-            reporter,
-        );
-        subscriber.update().await;
-        Ok((receiver, subscriber.run()))
     }
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{Outcome, Reporter, Status};
+use health_core::integration::forbid_restart;
+use health_core::{Error, Outcome, Reporter, ReporterSpec, Status};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -11,6 +12,7 @@ use tokio::time::timeout;
 use super::document::{Document, DocumentVersion};
 use super::records::DocumentRecords;
 use super::validator::Validator;
+use crate::cluster::Cluster;
 use crate::membership::member::{CONFIG_CHECK, Vote};
 use crate::membership::member_list::Liveness;
 use crate::shared::Shared;
@@ -20,14 +22,14 @@ const RETRY: Duration = Duration::from_secs(30);
 /// The most characters of a refusal in a heartbeat.
 const MAX_REFUSAL: usize = 200;
 
-pub(super) fn check_name(document: &str) -> String {
+fn check_name(document: &str) -> String {
     format!("{CONFIG_CHECK}{document}")
 }
 
 /// Identifies a version. Its number alone may repeat if the store loses its records during a partition.
 type VersionId = (u64, u64);
 
-pub(super) struct Subscriber<T> {
+pub(crate) struct Subscriber<T> {
     shared: Arc<Shared>,
     name: String,
     validator: Validator<T>,
@@ -53,32 +55,34 @@ impl<T> Subscriber<T> {
 }
 
 impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
-    pub(super) fn new(
-        shared: Arc<Shared>,
+    /// Registers the check of the document `name`, and applies the active version if it can be read.
+    pub(crate) async fn register(
+        cluster: &Cluster,
         name: &str,
         validator: Validator<T>,
-        reporter: Reporter,
-    ) -> (Self, watch::Receiver<Option<T>>) {
+    ) -> Result<(Self, watch::Receiver<Option<T>>), Error> {
+        let spec = ReporterSpec::new(check_name(name)).critical();
+        let reporter = cluster.health.register_reporter(forbid_restart(spec))?;
         let (value, receiver) = watch::channel(None);
-        let (name, started) = (name.to_owned(), shared.clock.now());
-        let this = Self {
-            shared,
-            name,
+        let mut this = Self {
+            shared: Arc::clone(&cluster.shared),
+            name: name.to_owned(),
             validator,
             reporter,
             value,
-            started,
+            started: cluster.shared.clock.now(),
             handled: None,
             retry_at: None,
             voted_on: None,
             prepared: None,
         };
         this.records().publish(|state| state.version = Some(0));
-        (this, receiver)
+        this.update().await;
+        Ok((this, receiver))
     }
 
     /// Runs until the member has left.
-    pub(super) async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         let mut documents = self.shared.documents.subscribe();
         let membership = self.shared.leadership.watch();
         while membership.has_changed().is_ok() {
@@ -87,7 +91,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
         }
     }
 
-    pub(super) async fn update(&mut self) {
+    async fn update(&mut self) {
         if self.records().cached().is_none()
             && let Err(error) = self.records().read().await
         {

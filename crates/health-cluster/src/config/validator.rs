@@ -25,7 +25,7 @@ pub(super) fn spawn_thread(call: Box<dyn FnOnce() + Send>) -> io::Result<()> {
     thread.spawn(call).map(drop)
 }
 
-pub(super) struct Validator<T> {
+pub(crate) struct Validator<T> {
     validate: Arc<Validate<T>>,
     spawn: Spawn,
     /// Each running call holds a permit.
@@ -33,7 +33,7 @@ pub(super) struct Validator<T> {
 }
 
 impl<T: Default + DeserializeOwned + Send + 'static> Validator<T> {
-    pub(super) fn new(
+    pub(crate) fn new(
         validate: impl Fn(&T) -> Result<(), String> + Send + Sync + 'static,
         spawn: Spawn,
     ) -> Self {

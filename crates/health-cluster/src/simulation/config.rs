@@ -14,6 +14,8 @@ use super::{LEASE, seeds};
 use crate::Cluster;
 use crate::config::commands;
 use crate::config::document::Document;
+use crate::config::subscriber::Subscriber;
+use crate::config::validator::Validator;
 
 const KEY: &str = "config/number";
 
@@ -36,18 +38,19 @@ impl User {
                     .then_some(())
                     .ok_or_else(String::new)
             };
-            let subscription = member.subscribe_config("number", validate, |call| {
+            let validator = Validator::new(validate, |call| {
                 call();
                 Ok(())
             });
-            let (mut value, subscriber) = subscription.await.unwrap();
+            let subscription = Subscriber::register(&member, "number", validator);
+            let (subscriber, mut value) = subscription.await.unwrap();
             let record = async {
                 while value.changed().await.is_ok() {
                     let version = member.shared.member().config_version("number").unwrap();
                     log.lock().unwrap().push((version, value.borrow().unwrap()));
                 }
             };
-            tokio::join!(driver.run(), subscriber, record);
+            tokio::join!(driver.run(), subscriber.run(), record);
         }));
         Self {
             cluster,
