@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::TryFutureExt;
 use health_core::extension::{Command, CommandError, Field, Metric, Role, Row};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -64,15 +65,9 @@ where
 {
     let shared = Arc::clone(shared);
     Command::new(name, role, move |operator, arguments| {
-        let (result, redaction) = (
-            run(Arc::clone(&shared), operator, arguments),
-            shared.redaction.clone(),
-        );
-        async move {
-            result
-                .await
-                .map_err(|reason| CommandError::new(redaction.line(&reason)))
-        }
+        let redaction = shared.redaction.clone();
+        run(Arc::clone(&shared), operator, arguments)
+            .map_err(move |reason| CommandError::new(redaction.line(&reason)))
     })
 }
 
@@ -86,13 +81,11 @@ pub(crate) fn rows(shared: &Shared) -> Vec<Row> {
             (None, Some(_)) => "watched",
             (None, None) => "active",
         };
+        let state = format!("{state}, on {applied} of {users} members");
         Row::new(format!("config {name}"))
             .message(document.active.note.clone())
             .field("version", Field::Text(document.active.version.to_string()))
-            .field(
-                "state",
-                Field::Text(format!("{state}, on {applied} of {users} members")),
-            )
+            .field("state", Field::Text(state))
     });
     rows.collect()
 }
@@ -119,11 +112,8 @@ async fn history(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<
     let (records, document) = open(&shared, &name).await?;
     let (latest, mut rows) = (document.active.version, Vec::new());
     for version in latest.saturating_sub(HISTORY - 1).max(1)..=latest {
-        if let Some(found) = records
-            .find_version(&document, version)
-            .await
-            .map_err(store_unavailable)?
-        {
+        let found = records.find_version(&document, version).await;
+        if let Some(found) = found.map_err(store_unavailable)? {
             rows.push(json!({
                 "version": version, "time": rfc3339(found.at_ms), "by": found.by, "note": found.note,
                 "document": found.content,
@@ -160,25 +150,19 @@ async fn set(shared: Arc<Shared>, by: String, set: Set) -> Result<Value, String>
         }
     };
     let (records, document) = open(&shared, &set.name).await?;
-    let version = set
-        .expected
-        .unwrap_or(document.active.version)
-        .saturating_add(1);
+    let expected = set.expected.unwrap_or(document.active.version);
     let candidate = DocumentVersion {
-        version,
+        version: expected.saturating_add(1),
         content,
         by,
         ..DocumentVersion::default()
     };
-    change(
-        records,
-        Proposal {
-            candidate,
-            bake,
-            ..Proposal::default()
-        },
-    )
-    .await
+    let proposal = Proposal {
+        candidate,
+        bake,
+        ..Proposal::default()
+    };
+    change(records, proposal).await
 }
 
 async fn rollback(
@@ -187,10 +171,8 @@ async fn rollback(
     NameAndVersion { name, version }: NameAndVersion,
 ) -> Result<Value, String> {
     let (records, document) = open(&shared, &name).await?;
-    let old = records
-        .find_version(&document, version)
-        .await
-        .map_err(store_unavailable)?;
+    let old = records.find_version(&document, version).await;
+    let old = old.map_err(store_unavailable)?;
     let old = old.ok_or_else(|| format!("the history of `{name}` has no version {version}"))?;
     let candidate = DocumentVersion {
         version: document.active.version + 1,
@@ -198,15 +180,12 @@ async fn rollback(
         note: format!("rollback to version {version}"),
         ..old
     };
-    change(
-        records,
-        Proposal {
-            candidate,
-            is_rollback: true,
-            ..Proposal::default()
-        },
-    )
-    .await
+    let proposal = Proposal {
+        candidate,
+        is_rollback: true,
+        ..Proposal::default()
+    };
+    change(records, proposal).await
 }
 
 fn parse(text: &str) -> Result<Box<RawValue>, String> {
@@ -218,10 +197,8 @@ fn parse(text: &str) -> Result<Box<RawValue>, String> {
     }
     let malformed = |error| format!("the document is not valid JSON: {error}");
     // Unlike `RawValue`, `Value` limits the depth and the range of numbers.
-    if serde_json::from_str::<Value>(text)
-        .map_err(malformed)?
-        .is_null()
-    {
+    let value: Value = serde_json::from_str(text).map_err(malformed)?;
+    if value.is_null() {
         return Err(
             "the document is null; to restore the default, roll back to version 0".to_owned(),
         );
@@ -236,13 +213,8 @@ async fn open<'a>(
 ) -> Result<(DocumentRecords<'a>, Document), String> {
     let records = DocumentRecords { shared, name };
     if records.cached().is_none() && records.users().is_empty() {
-        let known = shared
-            .lock()
-            .config
-            .keys()
-            .cloned()
-            .collect::<Vec<_>>()
-            .join(", ");
+        let known: Vec<_> = shared.lock().config.keys().cloned().collect();
+        let known = known.join(", ");
         return Err(format!(
             "no member uses a document named `{name}`; known documents: [{known}]"
         ));
@@ -262,15 +234,13 @@ async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<
         shared.clock.now() + records.vote_timeout() + (timings.lease + timings.interval) * 3;
     let version = loop {
         let now = shared.clock.now();
+        let is_overdue = now >= deadline + timings.interval;
         match advance(records, &proposal, now >= deadline).await {
             Ok(Some(outcome)) => break outcome?,
-            Err(error)
-                if now >= deadline + timings.interval
-                    || matches!(error, StoreError::Refused(_)) =>
-            {
+            Err(error) if is_overdue || matches!(error, StoreError::Refused(_)) => {
+                let error = store_unavailable(error);
                 return Err(format!(
-                    "{}; the outcome is unknown, so check the history",
-                    store_unavailable(error)
+                    "{error}; the outcome is unknown, so check the history"
                 ));
             }
             _ => sleep(timings.interval / 4).await,

@@ -25,12 +25,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 shared: &shared,
                 name: &name,
             };
-            if let Err(error) = coordinators
-                .entry(name.clone())
-                .or_default()
-                .step(records, revisions)
-                .await
-            {
+            let coordinator = coordinators.entry(name.clone()).or_default();
+            if let Err(error) = coordinator.step(records, revisions).await {
                 let error = shared.redaction.line(&error.to_string());
                 tracing::debug!(
                     document = name,
@@ -45,16 +41,12 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// The revisions in all heartbeats, by document.
 fn announced_revisions(shared: &Shared) -> BTreeMap<String, BTreeSet<u64>> {
     let state = shared.lock();
-    let others = state
-        .member_list
-        .last_states()
-        .flat_map(|member| &member.config);
+    let others = state.member_list.last_states();
+    let announced = others.flat_map(|member| &member.config);
     let mut revisions = BTreeMap::<_, BTreeSet<_>>::new();
-    for (name, config) in others.chain(&state.config) {
-        revisions
-            .entry(name.clone())
-            .or_default()
-            .insert(config.revision);
+    for (name, config) in announced.chain(&state.config) {
+        let of_document = revisions.entry(name.clone()).or_default();
+        of_document.insert(config.revision);
     }
     revisions
 }
@@ -84,11 +76,8 @@ impl Coordinator {
         let (shared, cached) = (records.shared, records.cached().unwrap_or_default());
         let (epoch, source, has_store) = {
             let state = shared.lock();
-            (
-                state.stability.epoch,
-                state.source,
-                state.store_failure.is_none(),
-            )
+            let has_store = state.store_failure.is_none();
+            (state.stability.epoch, state.source, has_store)
         };
         self.track_recovery(cached.bake.is_some(), has_store, shared.clock.now());
         if !has_store {
@@ -108,10 +97,8 @@ impl Coordinator {
         }
         let (version, mut document) = records.read().await?;
         (self.epoch, self.revisions) = (epoch, revisions);
-        if let Some((_, result)) = self
-            .unconfirmed
-            .take()
-            .filter(|(revision, _)| *revision == document.revision)
+        if let Some((revision, result)) = self.unconfirmed.take()
+            && revision == document.revision
         {
             records.audit(&result);
         }
@@ -133,13 +120,10 @@ impl Coordinator {
     /// A recovery is not extended by further failures, because the watched version may be what overloads the store.
     fn track_recovery(&mut self, is_watched: bool, has_store: bool, now: Duration) {
         let has_returned = std::mem::replace(&mut self.has_lost_store, !has_store) && has_store;
+        let is_new_outage = self.recovers_until.is_none_or(|end| now > end + RECOVERY);
         if !is_watched {
             self.recovers_until = None;
-        } else if has_returned
-            && self
-                .recovers_until
-                .is_none_or(|until| now > until + RECOVERY)
-        {
+        } else if has_returned && is_new_outage {
             self.recovers_until = Some(now + RECOVERY);
         }
     }
@@ -158,14 +142,12 @@ impl Coordinator {
             // Collects the votes sooner.
             shared.wake_heartbeats.notify_one();
         }
+        let vote_started = self.vote.as_ref().map(|(_, since)| *since);
         let evidence = Evidence {
             name: records.name,
             users: &records.users(),
             unix_ms: shared.clock.unix_ms(),
-            is_vote_over: self
-                .vote
-                .as_ref()
-                .is_some_and(|(_, since)| now >= *since + records.vote_timeout()),
+            is_vote_over: vote_started.is_some_and(|since| now >= since + records.vote_timeout()),
             active_for: now.saturating_sub(self.active.1),
             is_recovering: self.recovers_until.is_some_and(|until| now < until),
         };
@@ -174,10 +156,8 @@ impl Coordinator {
             None => return Ok(None),
             Some(Decision::Activate) => {
                 document.activate(evidence);
-                format!(
-                    "activated version {} by {}",
-                    document.active.version, document.active.by
-                )
+                let active = &document.active;
+                format!("activated version {} by {}", active.version, active.by)
             }
             Some(Decision::Abort(reason)) => {
                 document.abort(reason.clone());
@@ -188,10 +168,8 @@ impl Coordinator {
                 format!("version {version} passed its watch")
             }
             Some(Decision::RollBack(failure)) => {
-                if let Some(previous) = records
-                    .find_version(document, version.saturating_sub(1))
-                    .await?
-                {
+                let previous = records.find_version(document, version.saturating_sub(1));
+                if let Some(previous) = previous.await? {
                     // The rollback matters more than a complete history.
                     let _ = records.archive(&document.active).await;
                     document.roll_back(previous, &failure, &shared.me.name, evidence.unix_ms);

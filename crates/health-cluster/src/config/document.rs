@@ -132,11 +132,8 @@ impl Document {
         if self.active.version == version && self.bake.is_some() {
             return None;
         }
-        let outcome = self
-            .outcomes
-            .iter()
-            .find(|outcome| outcome.version == Some(version));
-        Some(match outcome {
+        let is_of_version = |outcome: &&Outcome| outcome.version == Some(version);
+        Some(match self.outcomes.iter().find(is_of_version) {
             Some(outcome) if outcome.has_passed => Ok(()),
             Some(outcome) if !outcome.reason.is_empty() => Err(outcome.reason.clone()),
             _ => Err(format!(
@@ -152,10 +149,8 @@ impl Document {
 
     /// Phase one. The proposal must have the next version.
     pub(super) fn propose(&mut self, mut proposal: Proposal) -> Result<(), String> {
-        let (active, expected) = (
-            self.active.version,
-            proposal.candidate.version.saturating_sub(1),
-        );
+        let active = self.active.version;
+        let expected = proposal.candidate.version.saturating_sub(1);
         if active != expected {
             return Err(format!(
                 "conflict: expected version {expected}, but version {active} is active"
@@ -217,11 +212,8 @@ impl Document {
         self.bake = None;
         self.rollbacks += u64::from(verdict.is_err());
         let version = Some(self.active.version);
-        if let Some(outcome) = self
-            .outcomes
-            .iter_mut()
-            .find(|outcome| outcome.version == version)
-        {
+        let mut outcomes = self.outcomes.iter_mut();
+        if let Some(outcome) = outcomes.find(|outcome| outcome.version == version) {
             outcome.has_passed = verdict.is_ok();
             outcome.reason = verdict.err().unwrap_or_default();
         }
@@ -259,12 +251,9 @@ impl Document {
             ..Outcome::default()
         });
         // Aborted proposals must not displace the outcome that will hold the verdict of the active version.
-        let active = Some(self.active.version);
+        let is_removable = |outcome: &Outcome| outcome.version != Some(self.active.version);
         if self.outcomes.len() > MAX_OUTCOMES
-            && let Some(oldest) = self
-                .outcomes
-                .iter()
-                .rposition(|outcome| outcome.version != active)
+            && let Some(oldest) = self.outcomes.iter().rposition(is_removable)
         {
             self.outcomes.remove(oldest);
         }
@@ -293,19 +282,13 @@ impl Proposal {
                 Liveness::Late | Liveness::Silent => self.absent.contains(&member.incarnation),
                 Liveness::Gone => true,
             };
-            let vote = member
-                .config
-                .get(evidence.name)
-                .and_then(|state| state.vote.as_ref());
-            match vote
-                .filter(|vote| vote.proposal == self.id)
-                .map(|vote| &vote.refusal)
-            {
+            let config = member.config.get(evidence.name);
+            let vote = config.and_then(|config| config.vote.as_ref());
+            let vote = vote.filter(|vote| vote.proposal == self.id);
+            match vote.map(|vote| &vote.refusal) {
                 Some(Some(reason)) => {
-                    return Some(Decision::Abort(format!(
-                        "refused by the member `{}`: {reason}",
-                        member.id
-                    )));
+                    let reason = format!("refused by the member `{}`: {reason}", member.id);
+                    return Some(Decision::Abort(reason));
                 }
                 Some(None) => is_accepted = true,
                 None if is_excused || member.status == CheckStatus::Stopping => {}

@@ -26,12 +26,8 @@ impl DocumentRecords<'_> {
 
     /// The processes that use the document.
     pub(super) fn users(self) -> Vec<Process> {
-        let me = self.shared.member();
-        let mut processes = self
-            .shared
-            .lock()
-            .member_list
-            .processes(me, self.shared.clock.now());
+        let (shared, me) = (self.shared, self.shared.member());
+        let mut processes = shared.lock().member_list.processes(me, shared.clock.now());
         processes.retain(|process| process.member.config_version(self.name).is_some());
         processes
     }
@@ -43,25 +39,17 @@ impl DocumentRecords<'_> {
 
     /// Changes what this member's heartbeats say about the document.
     pub(super) fn publish(self, change: impl FnOnce(&mut ConfigState)) {
-        change(
-            self.shared
-                .lock()
-                .config
-                .entry(self.name.to_owned())
-                .or_default(),
-        );
+        let mut state = self.shared.lock();
+        change(state.config.entry(self.name.to_owned()).or_default());
+        drop(state);
         self.shared.wake_heartbeats.notify_one();
     }
 
     /// Reads the record. If the store has lost the latest state, this member restores it from its cache.
     pub(super) async fn read(self) -> Result<(Option<Version>, Document), StoreError> {
         let cached = self.cached().unwrap_or_default();
-        let (version, stored) = self
-            .shared
-            .store
-            .get(&self.key(), self.limit())
-            .await?
-            .unzip();
+        let (store, key) = (&self.shared.store, self.key());
+        let (version, stored) = store.get(&key, self.limit()).await?.unzip();
         let stored = stored.unwrap_or_default();
         if !cached.is_newer_than(&stored) {
             self.cache(&stored);
@@ -85,11 +73,8 @@ impl DocumentRecords<'_> {
     ) -> Result<Version, StoreError> {
         // With the clock, revisions do not repeat after the store has lost its records.
         document.revision = self.shared.clock.unix_ms().max(document.revision + 1);
-        let version = self
-            .shared
-            .store
-            .put(&self.key(), expected, document, self.limit())
-            .await?;
+        let (store, key) = (&self.shared.store, self.key());
+        let version = store.put(&key, expected, document, self.limit()).await?;
         self.cache(document);
         Ok(version)
     }
@@ -98,10 +83,8 @@ impl DocumentRecords<'_> {
     pub(super) async fn archive(self, active: &DocumentVersion) -> Result<(), StoreError> {
         let (store, key) = (&self.shared.store, self.history_key(active.version));
         let version = store.version(&key, self.limit()).await?;
-        store
-            .put(&key, version.as_ref(), active, self.limit())
-            .await
-            .map(drop)
+        let written = store.put(&key, version.as_ref(), active, self.limit());
+        written.await.map(drop)
     }
 
     /// The active version or a former one, if it is still kept.
@@ -110,27 +93,18 @@ impl DocumentRecords<'_> {
         document: &Document,
         version: u64,
     ) -> Result<Option<DocumentVersion>, StoreError> {
+        let (store, key) = (&self.shared.store, self.history_key(version));
         let found = match version {
             0 => Some(DocumentVersion::default()),
             _ if version >= document.active.version => Some(document.active.clone()),
-            _ => {
-                self.shared
-                    .store
-                    .get(&self.history_key(version), self.limit())
-                    .await?
-                    .unzip()
-                    .1
-            }
+            _ => store.get(&key, self.limit()).await?.map(|(_, found)| found),
         };
         Ok(found.filter(|found| found.version == version))
     }
 
     pub(super) fn audit(self, result: &str) {
-        self.shared.audit(
-            &self.shared.me.name,
-            &format!("config {}", self.name),
-            result,
-        );
+        let what = format!("config {}", self.name);
+        self.shared.audit(&self.shared.me.name, &what, result);
     }
 
     fn cache(self, document: &Document) {

@@ -125,18 +125,13 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
     /// new process first waits until it sees the others run. It also waits while they restore a lost version.
     fn may_start_with(&self, document: &Document) -> bool {
         // One slow heartbeat at the start is no outage.
-        let outage = self
-            .shared
-            .lock()
-            .store_failure
-            .as_ref()
-            .map(|failure| failure.reported_from);
-        let is_cut_off = outage.is_some_and(|from| from <= self.shared.clock.now());
+        let failure = self.shared.lock().store_failure.clone();
+        let now = self.shared.clock.now();
+        let is_cut_off = failure.is_some_and(|failure| failure.reported_from <= now);
         let (users, timings) = (self.records().users(), self.shared.timings);
         let mut live = users.iter().filter(|user| user.liveness < Liveness::Silent);
         // The summary of a leader that has crashed is trusted for a lease.
-        let has_evidence =
-            self.shared.clock.now() > self.started + timings.lease + timings.interval * 3;
+        let has_evidence = now > self.started + timings.lease + timings.interval * 3;
         live.all(|user| user.member.config_version(&self.name) <= Some(document.active.version))
             && document.bake.as_ref().is_none_or(|bake| {
                 is_cut_off || has_evidence && bake.failure(&users, Liveness::Late).is_none()
@@ -144,16 +139,10 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
     }
 
     async fn apply(&mut self, active: &DocumentVersion, is_retry: bool) {
-        let value = match self
-            .prepared
-            .take_if(|(text, _)| Some(text.as_str()) == active.text())
-        {
+        let text = active.text();
+        let value = match self.prepared.take_if(|(voted, _)| text == Some(voted)) {
             Some((_, value)) => Ok(value),
-            None => self
-                .validator
-                .parse(active.text())
-                .await
-                .unwrap_or_else(Err),
+            None => self.validator.parse(text).await.unwrap_or_else(Err),
         };
         self.retry_at = value.is_err().then(|| self.shared.clock.now() + RETRY);
         let version = active.version;
@@ -193,12 +182,8 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             result => result.unwrap_or_else(Err),
         };
         let refusal = value.as_ref().err().map(|reason| {
-            self.shared
-                .redaction
-                .line(reason)
-                .chars()
-                .take(MAX_REFUSAL)
-                .collect()
+            let reason = self.shared.redaction.line(reason);
+            reason.chars().take(MAX_REFUSAL).collect()
         });
         self.prepared = text.map(str::to_owned).zip(value.ok());
         Some(Vote {
@@ -216,11 +201,9 @@ impl<T> Drop for Subscriber<T> {
         }
         // A node that has left the cluster without a value must stay unready.
         let lacks_value = self.value.borrow().is_none() && !self.value.is_closed();
-        if let Some(health) = self
-            .shared
-            .health
-            .upgrade()
-            .filter(|_| !lacks_value && !std::thread::panicking())
+        if let Some(health) = self.shared.health.upgrade()
+            && !lacks_value
+            && !std::thread::panicking()
         {
             let _ = health.unregister(&check_name(&self.name));
         }
