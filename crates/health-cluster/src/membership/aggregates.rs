@@ -37,10 +37,8 @@ impl Aggregates {
             .map(|heartbeat| (&*heartbeat.member.id, &heartbeat.digests))
             .collect();
         self.divergence = compare(&digests).map(|new| {
-            self.divergence
-                .take()
-                .filter(|old| old.members == new.members)
-                .unwrap_or(new)
+            let old = self.divergence.take();
+            old.filter(|old| old.members == new.members).unwrap_or(new)
         });
     }
 }

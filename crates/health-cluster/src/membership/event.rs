@@ -52,17 +52,11 @@ impl EventTracker {
         present.sort_by_cached_key(|id| (id.name.clone(), !self.present.contains(id)));
         present.dedup_by(|a, b| a.name == b.name);
         let present = BTreeSet::from_iter(present);
-        let left = self
-            .present
-            .difference(&present)
-            .map(|id| ClusterEvent::Left {
-                member: id.name.clone(),
-            });
-        let joined = present
-            .difference(&self.present)
-            .map(|id| ClusterEvent::Joined {
-                member: id.name.clone(),
-            });
+        let name = |id: &MemberId| id.name.clone();
+        let left = self.present.difference(&present).map(name);
+        let left = left.map(|member| ClusterEvent::Left { member });
+        let joined = present.difference(&self.present).map(name);
+        let joined = joined.map(|member| ClusterEvent::Joined { member });
         let changed = (leader != self.leader).then(|| {
             let (leader, epoch) = leader.clone().unzip();
             ClusterEvent::LeaderChanged { leader, epoch }

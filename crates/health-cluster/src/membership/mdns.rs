@@ -58,17 +58,12 @@ impl Mdns {
     }
 
     fn start(health: &Health, service: &str) -> Result<Self, BoxError> {
-        if !(1..=15).contains(&service.len())
-            || !service
-                .chars()
-                .all(|character| character.is_ascii_alphanumeric() || character == '-')
-        {
+        let is_allowed = |character: char| character.is_ascii_alphanumeric() || character == '-';
+        if !(1..=15).contains(&service.len()) || !service.chars().all(is_allowed) {
             return Err("expected a name of 1 to 15 letters, digits and hyphens".into());
         }
-        let (domain, id) = (
-            format!("_{service}._udp.local."),
-            health.report().node_id.clone(),
-        );
+        let domain = format!("_{service}._udp.local.");
+        let id = health.report().node_id.clone();
         let instance = format!("{:016x}", getrandom::u64()?);
         let host = format!("{instance}.local.");
         let info = ServiceInfo::new(&domain, &instance, &host, (), 0, &[(ID, &*id)][..])?;

@@ -175,13 +175,8 @@ impl MemberList {
         let elapsed = self.advance(now);
         self.listed_at = None;
         let mut before = std::mem::take(&mut self.others);
-        for SummaryEntry {
-            heartbeat,
-            is_confirmed,
-            is_silent,
-            reaches_store,
-        } in summary
-        {
+        for summarized in summary {
+            let (heartbeat, is_silent) = (&summarized.heartbeat, summarized.is_silent);
             let id = heartbeat.member.member_id();
             let mut entry = before
                 .remove(&id)
@@ -200,9 +195,9 @@ impl MemberList {
                     entry.silence.max(self.interval(&entry) * SILENT_INTERVALS) + elapsed;
                 entry.absence += elapsed;
             }
-            entry.is_confirmed |= is_confirmed;
+            entry.is_confirmed |= summarized.is_confirmed;
             entry.stored_beat = entry.stored_beat.max(heartbeat.beat);
-            entry.stored = reaches_store.then_some(now);
+            entry.stored = summarized.reaches_store.then_some(now);
             self.others.insert(id, entry);
         }
         self.others.remove(&self.me);
@@ -238,12 +233,10 @@ impl MemberList {
                 Err(error) => entry.unreachable = Some((since, error)),
             }
         }
-        for entry in self
-            .others
-            .values_mut()
-            .filter(|entry| entry.unreachable.is_some())
-        {
-            entry.silence += elapsed;
+        for entry in self.others.values_mut() {
+            if entry.unreachable.is_some() {
+                entry.silence += elapsed;
+            }
         }
     }
 
@@ -314,27 +307,20 @@ impl MemberList {
 
     /// The heartbeat of each other member; `None` for a silent one.
     pub(crate) fn heartbeats(&self) -> impl Iterator<Item = Option<&Heartbeat>> {
-        let current = self
-            .listed()
-            .filter(|(id, entry)| !self.is_replaced(id, entry));
-        current.map(|(_, entry)| (!self.is_silent(entry)).then_some(&entry.heartbeat))
+        self.current()
+            .map(|entry| (!self.is_silent(entry)).then_some(&entry.heartbeat))
     }
 
     /// The other members that are neither silent nor stopping.
     pub(crate) fn live(&self) -> impl Iterator<Item = &Member> {
-        let members = self
-            .heartbeats()
-            .flatten()
-            .map(|heartbeat| &heartbeat.member);
-        members.filter(|member| member.status != CheckStatus::Stopping)
+        let live = self.current().filter(|entry| !self.is_silent(entry));
+        live.map(|entry| &entry.heartbeat.member)
+            .filter(|member| member.status != CheckStatus::Stopping)
     }
 
     /// The last known state of each other member, also of a silent one.
     pub(crate) fn last_known(&self) -> impl Iterator<Item = &Member> {
-        let current = self
-            .listed()
-            .filter(|(id, entry)| !self.is_replaced(id, entry));
-        current.map(|(_, entry)| &entry.heartbeat.member)
+        self.current().map(|entry| &entry.heartbeat.member)
     }
 
     /// The recent heartbeats that did not come in a summary, and when they arrived.
@@ -357,17 +343,15 @@ impl MemberList {
     /// Whether a majority of `size` members is proven to write to this member's store. A peer that only responds
     /// to queries may use another copy of the store.
     pub(crate) fn has_quorum(&self, size: usize, now: Duration) -> bool {
-        self.names(|entry| self.is_within(entry, entry.stored, SILENT_INTERVALS, now))
-            .len()
-            > size / 2
+        let writers =
+            self.names(|entry| self.is_within(entry, entry.stored, SILENT_INTERVALS, now));
+        writers.len() > size / 2
     }
 
     fn names(&self, counts: impl Fn(&Entry) -> bool) -> BTreeSet<String> {
-        let others = self
-            .others
-            .iter()
-            .filter_map(|(id, entry)| counts(entry).then_some(id));
-        others.chain([&self.me]).map(|id| id.name.clone()).collect()
+        let others = self.others.iter().filter(|(_, entry)| counts(entry));
+        let ids = others.map(|(id, _)| id).chain([&self.me]);
+        ids.map(|id| id.name.clone()).collect()
     }
 
     /// The members that follow this one on a ring, until [`SAMPLE`] of them are responsive. Incarnations order the
@@ -387,11 +371,8 @@ impl MemberList {
     /// The peers to query in this `round`: at most twice [`SAMPLE`], and usually none while all is well.
     pub(crate) fn peers_to_query(&self, has_store: bool, round: usize) -> Vec<Heartbeat> {
         let is_responsive = |entry: &&Entry| entry.unreachable.is_none();
-        let sample = self
-            .sample()
-            .into_iter()
-            .map(|(_, entry)| entry)
-            .filter(is_responsive);
+        let sample = self.sample().into_iter().map(|(_, entry)| entry);
+        let sample = sample.filter(is_responsive);
         let failed = self.others.values().filter(|entry| !is_responsive(entry));
         let peers = if has_store {
             // Tries the peers that an outage would need.
@@ -404,11 +385,8 @@ impl MemberList {
         } else {
             [sample.collect(), rotate(failed, round, SAMPLE)]
         };
-        peers
-            .into_iter()
-            .flatten()
-            .map(|entry| entry.heartbeat.clone())
-            .collect()
+        let peers = peers.into_iter().flatten();
+        peers.map(|entry| entry.heartbeat.clone()).collect()
     }
 
     /// The member that has published this certificate in the store.
@@ -453,14 +431,13 @@ impl MemberList {
     pub(crate) fn is_alive(&self, heartbeat: &Heartbeat, now: Duration) -> bool {
         let id = heartbeat.member.member_id();
         // A summary omits the members that are gone, even if their records remain.
-        self.others
-            .get(&id)
-            .map_or(self.has_just_listed(now), |entry| {
-                let has_changed = self.has_just_listed(now) && heartbeat.beat != entry.stored_beat;
-                (entry.is_confirmed || has_changed)
-                    && entry.silence <= self.interval(entry) * FRESH_INTERVALS
-                    && !self.is_replaced(&id, entry)
-            })
+        let Some(entry) = self.others.get(&id) else {
+            return self.has_just_listed(now);
+        };
+        let has_changed = self.has_just_listed(now) && heartbeat.beat != entry.stored_beat;
+        (entry.is_confirmed || has_changed)
+            && self.is_punctual(entry)
+            && !self.is_replaced(&id, entry)
     }
 
     /// Whether this member, or another one that is not gone, has this name.
@@ -471,11 +448,8 @@ impl MemberList {
 
     /// The highest epoch that another member has seen.
     pub(crate) fn epoch(&self) -> u64 {
-        self.others
-            .values()
-            .map(|entry| entry.heartbeat.epoch)
-            .max()
-            .unwrap_or_default()
+        let epochs = self.others.values().map(|entry| entry.heartbeat.epoch);
+        epochs.max().unwrap_or_default()
     }
 
     /// Whether a member with a fresh heartbeat in the store is fitter to lead.
@@ -492,13 +466,9 @@ impl MemberList {
     pub(crate) fn candidates(&self, leader: &MemberId) -> impl Iterator<Item = &MemberId> {
         let has_jobs = |entry: &Entry| !entry.heartbeat.member.jobs.is_empty();
         let needs_jobs = self.others.get(leader).is_some_and(has_jobs);
-        let suitable = self
-            .others
-            .iter()
-            .filter(move |(_, entry)| has_jobs(entry) || !needs_jobs);
-        suitable.filter_map(move |(id, entry)| {
-            let is_fresh = entry.silence <= self.interval(entry) * FRESH_INTERVALS;
-            (id != leader && entry.heartbeat.member.ready && is_fresh).then_some(id)
+        self.others.iter().filter_map(move |(id, entry)| {
+            let is_suitable = entry.heartbeat.member.ready && (has_jobs(entry) || !needs_jobs);
+            (id != leader && is_suitable && self.is_punctual(entry)).then_some(id)
         })
     }
 
@@ -515,6 +485,12 @@ impl MemberList {
         self.others
             .iter()
             .filter(|(id, entry)| !self.is_gone(id, entry))
+    }
+
+    /// The processes that are neither gone nor replaced.
+    fn current(&self) -> impl Iterator<Item = &Entry> {
+        self.listed()
+            .filter_map(|(id, entry)| (!self.is_replaced(id, entry)).then_some(entry))
     }
 
     /// Whether the member has stopped, was restarted, or has been silent for long.
@@ -548,6 +524,11 @@ impl MemberList {
 
     fn is_silent(&self, entry: &Entry) -> bool {
         entry.silence > self.interval(entry) * SILENT_INTERVALS
+    }
+
+    /// Whether the member has missed so few heartbeats that it probably runs.
+    fn is_punctual(&self, entry: &Entry) -> bool {
+        entry.silence <= self.interval(entry) * FRESH_INTERVALS
     }
 
     /// Whether the member has written to the store recently, or is too new to tell.

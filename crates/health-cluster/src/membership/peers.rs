@@ -109,10 +109,8 @@ pub(crate) fn default_address(bound: SocketAddr) -> SocketAddr {
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
     let usable =
         interfaces.filter(|interface| !interface.is_loopback() && !interface.is_link_local());
-    SocketAddr::new(
-        choose_ip(bound.ip(), pod, usable.map(|interface| interface.ip())),
-        bound.port(),
-    )
+    let ip = choose_ip(bound.ip(), pod, usable.map(|interface| interface.ip()));
+    SocketAddr::new(ip, bound.port())
 }
 
 fn choose_ip(
