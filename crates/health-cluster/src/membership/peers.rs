@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsStream;
 
 use crate::membership::member::{Heartbeat, MemberId};
@@ -45,11 +45,7 @@ pub(crate) async fn serve(listener: TcpListener, tls: PeerTls, member: Arc<dyn R
     let mut tasks = JoinSet::new();
     let mut connections = VecDeque::<(IpAddr, AbortHandle)>::new();
     loop {
-        let Ok((stream, client)) = listener.accept().await else {
-            // The process may be out of file descriptors.
-            sleep(Duration::from_millis(50)).await;
-            continue;
-        };
+        let (stream, client) = crate::listener::accept(&listener).await;
         while tasks.try_join_next().is_some() {}
         connections.retain(|(_, task)| !task.is_finished());
         if connections.len() >= MAX_CONNECTIONS {

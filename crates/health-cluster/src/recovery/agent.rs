@@ -4,8 +4,6 @@ use std::io::Write;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tokio::time::sleep;
-
 use super::options::RecoveryError;
 use crate::cluster::Cluster;
 use crate::listener;
@@ -47,18 +45,12 @@ impl Cluster {
             let mut next_log = Duration::ZERO;
             let mut was_lowered = false;
             loop {
-                let Ok(mut stream) = listener
-                    .accept()
-                    .await
-                    .and_then(|(stream, _)| stream.into_std())
-                else {
-                    // The process may be out of file descriptors.
-                    sleep(Duration::from_millis(50)).await;
-                    continue;
-                };
+                let (stream, _) = listener::accept(&listener).await;
                 let (weight, now) = (current_weight(&shared), shared.clock.now());
                 // The socket does not block, and the line fits into its empty buffer.
-                let _ = stream.write_all(format!("{weight}%\n").as_bytes());
+                if let Ok(mut stream) = stream.into_std() {
+                    let _ = stream.write_all(format!("{weight}%\n").as_bytes());
+                }
                 // A weight that flaps must not flood the log.
                 if was_lowered != (weight < FULL_WEIGHT) && now >= next_log {
                     (was_lowered, next_log) = (!was_lowered, now + Duration::from_secs(60));
