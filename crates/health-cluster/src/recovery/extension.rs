@@ -27,27 +27,20 @@ impl RecoveryExtension {
 impl Extension for RecoveryExtension {
     fn metrics(&self) -> Vec<Metric> {
         let actions = self.lock();
+        let checks = || actions.iter().map(|(check, action)| ([check], action));
+        let failing = checks().map(|(labels, action)| (labels, action.failing));
+        let runs = checks().map(|(labels, action)| (labels, action.runs.into()));
         vec![
             Metric::gauge(
                 "health_cluster_failing_ratio",
                 "The share of the running members on which a check fails.",
             )
-            .series(
-                ["check"],
-                actions
-                    .iter()
-                    .map(|(check, action)| ([check], action.failing)),
-            ),
+            .series(["check"], failing),
             Metric::counter(
                 "health_cluster_recoveries_total",
                 "Recovery actions that this member has run.",
             )
-            .series(
-                ["check"],
-                actions
-                    .iter()
-                    .map(|(check, action)| ([check], action.runs.into())),
-            ),
+            .series(["check"], runs),
         ]
     }
 

@@ -80,15 +80,13 @@ impl Cluster {
         }
         actions.insert(check, ActionState::default());
         drop(actions);
-        self.spawn(
-            Runner {
-                shared: Arc::clone(&self.shared),
-                started: (self.shared.clock.unix_ms(), self.shared.clock.now()),
-                extension,
-                recovery,
-            }
-            .run(),
-        );
+        let runner = Runner {
+            shared: Arc::clone(&self.shared),
+            started: (self.shared.clock.unix_ms(), self.shared.clock.now()),
+            extension,
+            recovery,
+        };
+        self.spawn(runner.run());
         Ok(())
     }
 }
@@ -115,7 +113,7 @@ impl Runner {
             if now >= *due.get_or_insert_with(|| now + self.delay()) {
                 due = Some(now + interval * RETRY_INTERVALS);
                 // A maintenance may have begun while the store was queried.
-                if self.acquire(&symptom).await == Some(true) && self.observe().is_some() {
+                if self.acquire(&symptom).await && self.observe().is_some() {
                     self.act(symptom).await;
                     due = None;
                 }
@@ -126,14 +124,11 @@ impl Runner {
     /// How long a symptom must last. By then the other members have reported a shared failure, and a single burst of
     /// errors has left the window.
     fn delay(&self) -> Duration {
-        let requests = self
-            .shared
-            .requests()
-            .filter(|_| self.recovery.trigger == Trigger::Errors);
-        let timings = self.shared.timings;
-        requests.map_or(Duration::ZERO, |requests| requests.window)
-            + timings.interval * 3
-            + timings.lease
+        let window = match (self.recovery.trigger, self.shared.requests()) {
+            (Trigger::Errors, Some(requests)) => requests.window,
+            _ => Duration::ZERO,
+        };
+        window + self.shared.timings.interval * 3 + self.shared.timings.lease
     }
 
     /// Updates the metric, and returns the symptom if this member should respond to it.
@@ -162,11 +157,9 @@ impl Runner {
         applies.then_some(Symptom::new(check, members))
     }
 
-    /// Starts the cooldown if the action may run. `None` after a veto or a failure of the store.
-    async fn acquire(&self, symptom: &Symptom) -> Option<bool> {
-        let Self {
-            shared, recovery, ..
-        } = self;
+    /// Starts the cooldown if the action may run. Returns false during a cooldown, after a veto, or if the store fails.
+    async fn acquire(&self, symptom: &Symptom) -> bool {
+        let (shared, recovery) = (&self.shared, &self.recovery);
         let (limit, now) = (shared.timings.interval, self.unix_ms());
         let is_local = recovery.trigger == Trigger::Errors;
         let mode = if recovery.is_dry_run {
@@ -178,17 +171,17 @@ impl Runner {
         let key = format!("{mode}/{}/{member}", recovery.check);
         if is_local && !recovery.is_dry_run {
             // A member in its cooldown must not take the turn of another one.
-            let stored = shared
-                .store
-                .get::<Cooldowns>(keys::COOLDOWNS, limit)
-                .await
-                .ok()?;
+            let Ok(stored) = shared.store.get::<Cooldowns>(keys::COOLDOWNS, limit).await else {
+                return false;
+            };
             if stored.is_some_and(|(_, cooldowns)| cooldowns.ends.get(&key) > Some(&now)) {
-                return Some(false);
+                return false;
             }
             let mut failure = CriticalFailure::new(member, &symptom.check, &symptom.to_string());
             failure.lasted = self.delay();
-            shared.permit(&failure).await.ok()?;
+            if shared.permit(&failure).await.is_err() {
+                return false;
+            }
         }
         let end = add(now, recovery.cooldown);
         let start = |Cooldowns { ends }: &mut Cooldowns| {
@@ -197,11 +190,8 @@ impl Runner {
             ends.entry(key.clone()).or_insert(end);
             is_over
         };
-        shared
-            .store
-            .update(keys::COOLDOWNS, limit, start)
-            .await
-            .ok()
+        let started = shared.store.update(keys::COOLDOWNS, limit, start).await;
+        started.unwrap_or(false)
     }
 
     /// Unix time that never goes back, so that setting the clock back does not extend a cooldown.
@@ -211,18 +201,14 @@ impl Runner {
     }
 
     async fn act(&self, symptom: Symptom) {
-        let Self {
-            shared, recovery, ..
-        } = self;
+        let (shared, recovery) = (&self.shared, &self.recovery);
         if recovery.is_dry_run {
             return self.record(&symptom, "dry run");
         }
         self.record(&symptom, "started");
         self.show(|state| state.runs += 1);
-        let deposed = shared
-            .leadership
-            .clone()
-            .ended(shared.leadership.epoch().unwrap_or_default());
+        let epoch = shared.leadership.epoch().unwrap_or_default();
+        let deposed = shared.leadership.clone().ended(epoch);
         let result = catch_panic(|| async {
             let action = timeout(recovery.timeout, recovery.action.recover(symptom.clone()));
             tokio::select! {
@@ -242,11 +228,8 @@ impl Runner {
     }
 
     fn record(&self, symptom: &Symptom, result: &str) {
-        self.shared.audit(
-            &self.shared.me.name,
-            &format!("recovery: {symptom}"),
-            result,
-        );
+        let what = format!("recovery: {symptom}");
+        self.shared.audit(&self.shared.me.name, &what, result);
         let time = humantime::format_rfc3339_seconds(clock::wall());
         self.show(|state| state.latest = format!("{time}: {symptom}: {result}"));
     }
