@@ -70,14 +70,14 @@ impl Failure<'_> {
             .count();
         let unavailable = 1 + running().filter(|other| is_unavailable(other)).count();
         let allowed = self.budget.of(members);
+        let is_healthy = |other: &Observed<'_>| {
+            (counts_all || is_seen(other)) && other.member.fitness() == Fitness::Ready
+        };
         if !others.iter().any(is_seen) {
             Some(KeptReady::Isolated)
         } else if unavailable > allowed {
             Some(KeptReady::over_budget(unavailable, members, allowed))
-        } else if !others
-            .iter()
-            .any(|other| (counts_all || is_seen(other)) && other.member.fitness() == Fitness::Ready)
-        {
+        } else if !others.iter().any(is_healthy) {
             Some(KeptReady::NoHealthyMember)
         } else {
             None

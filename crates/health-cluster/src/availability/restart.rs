@@ -64,15 +64,12 @@ impl Restarts {
         }
         let members = members + self.members.keys().filter(|name| !is_running(name)).count();
         request.check_limit(self.members.len(), members)?;
-        let check = request.check.to_owned();
-        self.members.insert(
-            request.name.to_owned(),
-            Reservation {
-                check,
-                unix_ms,
-                members,
-            },
-        );
+        let reservation = Reservation {
+            check: request.check.to_owned(),
+            unix_ms,
+            members,
+        };
+        self.members.insert(request.name.to_owned(), reservation);
         Ok(())
     }
 

@@ -32,17 +32,12 @@ impl DigestHistory {
     /// Adds a digest. It replaces those at the same and greater heights.
     pub(crate) fn record(&mut self, height: u64, hash: &[u8]) {
         let hash = digest(&SHA256, hash);
-        let hash = hash
-            .as_ref()
-            .first_chunk()
-            .copied()
-            .map_or(0, u64::from_be_bytes);
+        let prefix = hash.as_ref().first_chunk();
+        let hash = prefix.copied().map_or(0, u64::from_be_bytes);
         let push = |digests: &mut Digests, shift: usize, limit| {
             digests.split_off(&height);
-            if digests
-                .last_key_value()
-                .is_none_or(|(last, _)| last >> shift != height >> shift)
-            {
+            let last_span = digests.keys().next_back().map(|last| last >> shift);
+            if last_span != Some(height >> shift) {
                 digests.insert(height, hash);
             }
             if digests.len() > limit {
@@ -63,10 +58,8 @@ impl DigestHistory {
     /// The digests for a heartbeat, given the heights of the other members.
     pub(crate) fn publish(&mut self, others: &BTreeSet<u64>) -> Digests {
         let known = |height: &u64| {
-            Some((
-                *height,
-                *self.recent.get(height).or(self.echoed.get(height))?,
-            ))
+            let hash = self.recent.get(height).or(self.echoed.get(height))?;
+            Some((*height, *hash))
         };
         self.echoed = others.iter().filter_map(known).take(MAX_ECHOED).collect();
         let all = self.checkpoints.iter().flatten().chain(&self.echoed);
@@ -87,10 +80,8 @@ pub(crate) fn compare(members: &[(&str, &Digests)]) -> Option<Divergence> {
     let mut heights = BTreeMap::<u64, Vec<_>>::new();
     for (name, digests) in members {
         for (height, hash) in *digests {
-            heights
-                .entry(*height)
-                .or_default()
-                .push((*name, *hash, *digests));
+            let votes = heights.entry(*height).or_default();
+            votes.push((*name, *hash, *digests));
         }
     }
     let disputed = heights.into_iter().filter_map(|(height, votes)| {

@@ -112,11 +112,8 @@ impl Incidents {
             incident(check, names.into_iter().cloned().collect(), message)
         });
         let faults = self.faults.iter().map(|fault| {
-            incident(
-                fault.check,
-                fault.members.iter().cloned().collect(),
-                fault.message.clone(),
-            )
+            let members = fault.members.iter().cloned().collect();
+            incident(fault.check, members, fault.message.clone())
         });
         checks.chain(faults).collect()
     }

@@ -30,17 +30,15 @@ impl SplitBrain {
         let before = std::mem::take(&mut self.disputes);
         let mut confirmed = BTreeMap::new();
         for (peer, received) in peers {
-            let Some((ours, theirs)) = ours
-                .zip(peer.leader.as_ref())
-                .filter(|(ours, theirs)| ours != theirs)
-            else {
-                continue;
-            };
-            let dispute = (peer.member.member_id(), ours.clone(), theirs.clone());
-            let since = before.get(&dispute).copied().unwrap_or(now);
-            self.disputes.insert(dispute, since);
-            if received > since + failover {
-                confirmed.insert(peer.member.id.clone(), theirs.0.clone());
+            if let (Some(ours), Some(theirs)) = (ours, &peer.leader)
+                && ours != theirs
+            {
+                let dispute = (peer.member.member_id(), ours.clone(), theirs.clone());
+                let since = before.get(&dispute).copied().unwrap_or(now);
+                self.disputes.insert(dispute, since);
+                if received > since + failover {
+                    confirmed.insert(peer.member.id.clone(), theirs.0.clone());
+                }
             }
         }
         confirmed
