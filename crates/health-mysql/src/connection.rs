@@ -47,21 +47,13 @@ impl ConnectionSource {
     }
 
     /// Sends one query. Cancel safe.
-    pub(crate) async fn query(
-        &self,
-        sql: &str,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError> {
+    pub(crate) async fn query(&self, sql: &str, deadline: Instant) -> Response {
         self.0.query(sql, deadline, |_| true).await
     }
 
     /// Sends a query whose first column is `@@global.read_only`. Closes a connection to a read-only
     /// server, so that the next one follows a failover.
-    pub(crate) async fn query_primary(
-        &self,
-        sql: &str,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError> {
+    pub(crate) async fn query_primary(&self, sql: &str, deadline: Instant) -> Response {
         let keep: Keep = |result| {
             let read_only = result
                 .as_ref()
@@ -79,11 +71,7 @@ impl ConnectionSource {
 
     /// Sends `SELECT {selection}`, for which the server waits at most 1 s for a lock.
     #[cfg(feature = "lag")]
-    pub(crate) async fn select(
-        &self,
-        selection: &str,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError> {
+    pub(crate) async fn select(&self, selection: &str, deadline: Instant) -> Response {
         // Only MySQL reads the optimizer hint.
         let sql =
             format!("{MARIADB_LOCK_TIMEOUT} SELECT /*+ MAX_EXECUTION_TIME(1000) */ {selection}");
@@ -111,7 +99,7 @@ impl ConnectionSource {
 }
 
 /// Decides by the result of a query whether its connection is used again.
-type Keep = fn(&Result<ResultSet, ServerError>) -> bool;
+type Keep = fn(&Response) -> bool;
 
 /// Whether a system variable is off.
 pub(crate) fn is_off(value: &str) -> bool {
@@ -138,13 +126,11 @@ trait Executor: Send + Sync {
         None
     }
 
-    async fn query(
-        &self,
-        sql: &str,
-        deadline: Instant,
-        keep: Keep,
-    ) -> Result<ResultSet, ServerError>;
+    async fn query(&self, sql: &str, deadline: Instant, keep: Keep) -> Response;
 }
+
+/// The rows of a query, or why there are none.
+pub(crate) type Response = Result<ResultSet, ServerError>;
 
 /// The answer to a query.
 pub(crate) struct ResultSet {

@@ -63,12 +63,7 @@ impl ConnectionSource {
     ///
     /// The simple protocol needs no prepared statement, so that this works through a pooler such
     /// as `PgBouncer`.
-    pub(crate) async fn query(
-        &self,
-        sql: &str,
-        target: Target,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError> {
+    pub(crate) async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
         if sql == PING || !self.0.has_session() {
             return self.0.query(sql, target, deadline).await;
         }
@@ -112,7 +107,7 @@ impl Target {
     }
 
     /// Whether the result of a query that ends with [`sql`](Self::sql) shows another kind of server.
-    pub(crate) fn is_missed(self, result: &Result<ResultSet, ServerError>) -> bool {
+    pub(crate) fn is_missed(self, result: &Response) -> bool {
         match result {
             Ok(response) => {
                 matches!(response.rows.last().map(Vec::as_slice), Some([Some(value)]) if value == "f")
@@ -151,16 +146,14 @@ trait Executor: Send + Sync {
     }
 
     /// Closes the connection if the result misses `target`.
-    async fn query(
-        &self,
-        sql: &str,
-        target: Target,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError>;
+    async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response;
 }
 
 /// The columns of a row as text; `None` is NULL.
 pub(crate) type TextRow = Vec<Option<String>>;
+
+/// The rows of a query, or why there are none.
+pub(crate) type Response = Result<ResultSet, ServerError>;
 
 /// The answer to a query.
 pub(crate) struct ResultSet {

@@ -4,10 +4,10 @@ use std::error::Error;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{CustomClient, ErrorKind, Query, QueryResult, ServerError, timed};
+use health_checks::server::{CustomClient, ErrorKind, Query, QueryResult, timed};
 use health_core::integration::error_chain;
 
-use super::{ConnectionSource, Executor, Keep, NO_TABLE, ResultSet, TextRow};
+use super::{ConnectionSource, Executor, Keep, NO_TABLE, Response, ResultSet, TextRow};
 
 /// A row that a [`Query`] returns: the name and the text of each column, in order. `None` is NULL.
 pub type Row = Vec<(String, Option<String>)>;
@@ -76,7 +76,7 @@ impl Executor for CustomClient<Row> {
         false
     }
 
-    async fn query(&self, sql: &str, deadline: Instant, _: Keep) -> Result<ResultSet, ServerError> {
+    async fn query(&self, sql: &str, deadline: Instant, _: Keep) -> Response {
         let (rows, latency_ms) = timed(self.rows(sql.to_owned(), deadline, classify)).await?;
         Ok(ResultSet {
             rows: rows.into_iter().map(TextRow).collect(),

@@ -19,7 +19,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder, Pool};
 
 use super::address::{self, Mode};
-use super::{ConnectionSource, Executor, Keep, ResultSet, TextRow, classify_code};
+use super::{ConnectionSource, Executor, Keep, Response, ResultSet, TextRow, classify_code};
 
 impl From<Pool> for ConnectionSource {
     fn from(pool: Pool) -> Self {
@@ -86,12 +86,7 @@ struct SharedPool {
 
 #[async_trait]
 impl Executor for SharedPool {
-    async fn query(
-        &self,
-        sql: &str,
-        deadline: Instant,
-        keep: Keep,
-    ) -> Result<ResultSet, ServerError> {
+    async fn query(&self, sql: &str, deadline: Instant, keep: Keep) -> Response {
         let connection = within(deadline, Stage::Pool, self.pool.get_conn()).await?;
         let connection = connection.map_err(server_error)?;
         self.opts.get_or_init(|| connection.opts().clone());
@@ -134,7 +129,7 @@ impl From<Conn> for Session {
 }
 
 impl Session {
-    async fn send(&mut self, sql: &str) -> Result<ResultSet, ServerError> {
+    async fn send(&mut self, sql: &str) -> Response {
         let connection = self
             .0
             .as_mut()
@@ -162,12 +157,7 @@ struct OwnConnection {
 
 #[async_trait]
 impl Executor for OwnConnection {
-    async fn query(
-        &self,
-        sql: &str,
-        deadline: Instant,
-        keep: Keep,
-    ) -> Result<ResultSet, ServerError> {
+    async fn query(&self, sql: &str, deadline: Instant, keep: Keep) -> Response {
         within(deadline, Stage::Connect, self.idle.renew(self.connect())).await??;
         loop {
             let kept = self.idle.take();
@@ -266,7 +256,7 @@ impl OwnConnection {
     }
 }
 
-async fn send(connection: &mut Conn, sql: &str) -> Result<ResultSet, ServerError> {
+async fn send(connection: &mut Conn, sql: &str) -> Response {
     let query = connection.query::<mysql_async::Row, _>(sql);
     let (rows, latency_ms) = timed(query).await.map_err(server_error)?;
     Ok(ResultSet {

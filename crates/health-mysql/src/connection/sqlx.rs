@@ -3,13 +3,15 @@
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, Ping, ServerError};
+use health_checks::server::{ErrorKind, Ping};
 
 use super::version;
 use super::version::sqlx::error::DatabaseError;
 use super::version::sqlx::mysql::{MySqlDatabaseError, MySqlPool, MySqlRow};
 use super::version::sqlx::{Column as _, Row as _};
-use crate::connection::{ConnectionSource, Executor, Keep, ResultSet, TextRow, classify_code};
+use crate::connection::{
+    ConnectionSource, Executor, Keep, Response, ResultSet, TextRow, classify_code,
+};
 
 impl From<MySqlPool> for ConnectionSource {
     fn from(pool: MySqlPool) -> Self {
@@ -19,12 +21,7 @@ impl From<MySqlPool> for ConnectionSource {
 
 #[async_trait]
 impl Executor for MySqlPool {
-    async fn query(
-        &self,
-        sql: &str,
-        deadline: Instant,
-        keep: Keep,
-    ) -> Result<ResultSet, ServerError> {
+    async fn query(&self, sql: &str, deadline: Instant, keep: Keep) -> Response {
         let parse = |rows: Vec<MySqlRow>, latency_ms| ResultSet {
             rows: rows.iter().map(row).collect(),
             latency_ms,

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use health_checks::server::{ErrorKind, InFlight, ServerError, Stage, timed, within};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use super::{ConnectionSource, Executor, ResultSet, Target, TextRow, classify_sqlstate};
+use super::{ConnectionSource, Executor, Response, ResultSet, Target, TextRow, classify_sqlstate};
 
 /// The text of the client's error for a failed handshake.
 pub(super) const TLS_ERROR: &str = "error performing TLS handshake";
@@ -36,12 +36,7 @@ struct SharedClient {
 
 #[async_trait]
 impl Executor for SharedClient {
-    async fn query(
-        &self,
-        sql: &str,
-        _: Target,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError> {
+    async fn query(&self, sql: &str, _: Target, deadline: Instant) -> Response {
         within(deadline, Stage::Query, self.in_flight.wait()).await?;
         let (client, sql) = (self.client.clone(), sql.to_owned());
         let query = Box::pin(async move { client.simple_query(&sql).await });

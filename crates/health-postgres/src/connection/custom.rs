@@ -9,7 +9,7 @@ use std::time::Instant;
 use async_trait::async_trait;
 use health_checks::server::{CustomClient, ErrorKind, Query, QueryResult, ServerError, timed};
 
-use super::{ConnectionSource, Executor, ResultSet, Target, TextRow};
+use super::{ConnectionSource, Executor, Response, ResultSet, Target, TextRow};
 
 impl ConnectionSource {
     /// Creates a source that queries through any client. Use it for a client that has no feature here. Each statement
@@ -82,12 +82,7 @@ impl Executor for CustomClient<String> {
         false
     }
 
-    async fn query(
-        &self,
-        sql: &str,
-        _: Target,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError> {
+    async fn query(&self, sql: &str, _: Target, deadline: Instant) -> Response {
         let (rows, latency_ms) =
             timed(self.rows(combine(sql), deadline, |_| ErrorKind::Other)).await?;
         let rows: Option<_> = rows.iter().map(|row| parse_row(row)).collect();

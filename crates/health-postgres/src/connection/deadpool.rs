@@ -10,7 +10,7 @@ use tokio::time::timeout_at;
 use tokio_postgres::Client;
 
 use super::client::{rows, server_error};
-use super::{ConnectionSource, Executor, PING, ResultSet, Target};
+use super::{ConnectionSource, Executor, PING, Response, ResultSet, Target};
 
 impl From<Pool> for ConnectionSource {
     fn from(pool: Pool) -> Self {
@@ -20,12 +20,7 @@ impl From<Pool> for ConnectionSource {
 
 #[async_trait]
 impl Executor for Pool {
-    async fn query(
-        &self,
-        sql: &str,
-        target: Target,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError> {
+    async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
         let Ok(connection) = timeout_at(deadline.into(), self.get()).await else {
             let pool = self.status();
             let is_full = pool.size >= pool.max_size;
@@ -57,7 +52,7 @@ async fn open(pool: &Pool) -> Result<ClientWrapper, ServerError> {
     Ok(client)
 }
 
-async fn send(client: &Client, sql: &str) -> Result<ResultSet, ServerError> {
+async fn send(client: &Client, sql: &str) -> Response {
     let (messages, latency_ms) = timed(client.simple_query(sql))
         .await
         .map_err(server_error)?;
@@ -85,7 +80,7 @@ mod connector {
 
     use deadpool_postgres::ClientWrapper;
 
-    use super::{Pool, ResultSet, ServerError, Target, async_trait, open, send};
+    use super::{Pool, Response, ServerError, Target, async_trait, open, send};
     use crate::connection::dedicated::{Connect, PostgresConnector, Session};
 
     impl From<Pool> for PostgresConnector {
@@ -103,7 +98,7 @@ mod connector {
 
     #[async_trait]
     impl Session for ClientWrapper {
-        async fn send(&mut self, sql: &str) -> Result<ResultSet, ServerError> {
+        async fn send(&mut self, sql: &str) -> Response {
             send(self, sql).await
         }
 

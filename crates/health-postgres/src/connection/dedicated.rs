@@ -9,7 +9,7 @@ use tokio::sync::Mutex;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::sleep;
 
-use super::{Executor, ResultSet, Target};
+use super::{Executor, Response, Target};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limits the rate of new connections while the address leads to the wrong kind of server.
@@ -46,13 +46,11 @@ pub(crate) trait Connect: Send + Sync {
 /// An open connection. Dropping it closes it.
 #[async_trait]
 pub(crate) trait Session: Send {
-    async fn send(&mut self, sql: &str) -> Result<ResultSet, ServerError>;
+    async fn send(&mut self, sql: &str) -> Response;
 
     /// Whether the connection is known to have ended.
     fn has_ended(&self) -> bool;
 }
-
-type Response = Result<ResultSet, ServerError>;
 
 /// At most one connection, on which calls take turns. Dropping it aborts its tasks.
 pub(crate) struct DedicatedConnection {

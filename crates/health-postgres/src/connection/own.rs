@@ -22,7 +22,7 @@ use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Socket};
 use super::address::{self, Mode, Role, TlsSettings};
 use super::client::{TLS_ERROR, rows, server_error};
 use super::dedicated::{Connect, DedicatedConnection, Session};
-use super::{ConnectionSource, ResultSet, Target};
+use super::{ConnectionSource, Response, ResultSet, Target};
 use crate::NAME;
 
 /// How long `prefer-standby` looks for a standby before it accepts any server.
@@ -278,7 +278,7 @@ struct Connection {
 
 #[async_trait]
 impl Session for Connection {
-    async fn send(&mut self, sql: &str) -> Result<ResultSet, ServerError> {
+    async fn send(&mut self, sql: &str) -> Response {
         let (messages, latency_ms) = timed(self.query(sql)).await.map_err(server_error)?;
         Ok(ResultSet {
             rows: rows(&messages),

@@ -3,14 +3,14 @@
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, Ping, ServerError};
+use health_checks::server::{ErrorKind, Ping};
 
 use super::version;
 use super::version::sqlx::Row as _;
 use super::version::sqlx::error::DatabaseError;
 use super::version::sqlx::postgres::{PgPool, PgRow};
 use crate::connection::{
-    ConnectionSource, Executor, ResultSet, Target, TextRow, classify_sqlstate,
+    ConnectionSource, Executor, Response, ResultSet, Target, TextRow, classify_sqlstate,
 };
 
 impl From<PgPool> for ConnectionSource {
@@ -21,12 +21,7 @@ impl From<PgPool> for ConnectionSource {
 
 #[async_trait]
 impl Executor for PgPool {
-    async fn query(
-        &self,
-        sql: &str,
-        target: Target,
-        deadline: Instant,
-    ) -> Result<ResultSet, ServerError> {
+    async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
         let keep = |result: &_| !target.is_missed(result);
         version::query_and_keep_if(self, sql, deadline, classify, result_set, keep).await
     }
@@ -59,15 +54,13 @@ mod connector {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use health_checks::server::{Stage, timed};
+    use health_checks::server::{ServerError, Stage, timed};
 
     use super::version::sqlx::{
         ConnectOptions as _, Connection as _, Error, Executor as _, PgConnection,
     };
     use super::version::{self, raw_sql};
-    use super::{
-        ErrorKind, PgPool, ResultSet, ServerError, Target, async_trait, classify, result_set,
-    };
+    use super::{ErrorKind, PgPool, Response, Target, async_trait, classify, result_set};
     use crate::connection::dedicated::{Connect, PostgresConnector, Session};
 
     /// A pool pauses for up to a fifth of this time between its attempts.
@@ -111,7 +104,7 @@ mod connector {
 
     #[async_trait]
     impl Session for PgConnection {
-        async fn send(&mut self, sql: &str) -> Result<ResultSet, ServerError> {
+        async fn send(&mut self, sql: &str) -> Response {
             match timed(self.fetch_all(raw_sql(sql))).await {
                 Ok((rows, latency_ms)) => Ok(result_set(rows, latency_ms)),
                 Err(error) => Err(version::server_error(error, classify)),
