@@ -31,7 +31,7 @@ impl From<Arc<Client>> for ConnectionSource {
 
 struct SharedClient {
     client: Arc<Client>,
-    in_flight: InFlight<Result<Vec<SimpleQueryMessage>, tokio_postgres::Error>>,
+    in_flight: InFlight<Result<ResultSet, tokio_postgres::Error>>,
 }
 
 #[async_trait]
@@ -39,27 +39,31 @@ impl Executor for SharedClient {
     async fn query(&self, sql: &str, _: Target, deadline: Instant) -> Response {
         within(deadline, Stage::Query, self.in_flight.wait()).await?;
         let (client, sql) = (self.client.clone(), sql.to_owned());
-        let query = Box::pin(async move { client.simple_query(&sql).await });
-        let query = within(deadline, Stage::Query, self.in_flight.run(query));
-        let (messages, latency_ms) = timed(query).await?;
-        Ok(ResultSet {
-            rows: rows(&messages.map_err(server_error)?),
-            latency_ms,
-            tls: None,
-        })
+        let query = Box::pin(async move { simple_query(&client, &sql).await });
+        let result = within(deadline, Stage::Query, self.in_flight.run(query)).await?;
+        result.map_err(server_error)
     }
 }
 
-pub(super) fn rows(messages: &[SimpleQueryMessage]) -> Vec<TextRow> {
-    let row = |message: &SimpleQueryMessage| match message {
-        SimpleQueryMessage::Row(row) => Some(
-            (0..row.len())
-                .map(|column| row.try_get(column).ok().flatten().map(str::to_owned))
-                .collect(),
-        ),
-        _ => None,
+/// Sends `sql` with the simple protocol, and measures its latency.
+pub(super) async fn simple_query(
+    client: &Client,
+    sql: &str,
+) -> Result<ResultSet, tokio_postgres::Error> {
+    let (messages, latency_ms) = timed(client.simple_query(sql)).await?;
+    Ok(ResultSet {
+        rows: messages.iter().filter_map(row).collect(),
+        latency_ms,
+        tls: None,
+    })
+}
+
+fn row(message: &SimpleQueryMessage) -> Option<TextRow> {
+    let SimpleQueryMessage::Row(row) = message else {
+        return None;
     };
-    messages.iter().filter_map(row).collect()
+    let text = |column| row.try_get(column).ok().flatten().map(str::to_owned);
+    Some((0..row.len()).map(text).collect())
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]

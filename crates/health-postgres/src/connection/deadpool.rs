@@ -5,12 +5,12 @@ use std::time::Instant;
 use async_trait::async_trait;
 use deadpool::managed::Manager as _;
 use deadpool_postgres::{ClientWrapper, Object, Pool, PoolError, TimeoutType};
-use health_checks::server::{ErrorKind, Ping, ServerError, Stage, timed, with_connection, within};
+use health_checks::server::{ErrorKind, Ping, ServerError, Stage, with_connection, within};
 use tokio::time::timeout_at;
 use tokio_postgres::Client;
 
-use super::client::{rows, server_error};
-use super::{ConnectionSource, Executor, PING, Response, ResultSet, Target};
+use super::client::{server_error, simple_query};
+use super::{ConnectionSource, Executor, PING, Response, Target};
 
 impl From<Pool> for ConnectionSource {
     fn from(pool: Pool) -> Self {
@@ -53,14 +53,7 @@ async fn open(pool: &Pool) -> Result<ClientWrapper, ServerError> {
 }
 
 async fn send(client: &Client, sql: &str) -> Response {
-    let (messages, latency_ms) = timed(client.simple_query(sql))
-        .await
-        .map_err(server_error)?;
-    Ok(ResultSet {
-        rows: rows(&messages),
-        latency_ms,
-        tls: None,
-    })
+    simple_query(client, sql).await.map_err(server_error)
 }
 
 fn pool_error(error: PoolError) -> ServerError {

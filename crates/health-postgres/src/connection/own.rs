@@ -11,18 +11,18 @@ use std::{env, io};
 
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
-use health_checks::server::{ErrorKind, QueryFuture, Resolver, ServerError, connect_to_any, timed};
+use health_checks::server::{ErrorKind, QueryFuture, Resolver, ServerError, connect_to_any};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
-use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Socket};
+use tokio_postgres::{Client, Config, Error, NoTls, Socket};
 
 use super::address::{self, Mode, Role, TlsSettings};
-use super::client::{TLS_ERROR, rows, server_error};
+use super::client::{TLS_ERROR, server_error, simple_query};
 use super::dedicated::{Connect, DedicatedConnection, Session};
-use super::{ConnectionSource, Response, ResultSet, Target};
+use super::{ConnectionSource, Response, Target};
 use crate::NAME;
 
 /// How long `prefer-standby` looks for a standby before it accepts any server.
@@ -279,16 +279,21 @@ struct Connection {
 #[async_trait]
 impl Session for Connection {
     async fn send(&mut self, sql: &str) -> Response {
-        let (messages, latency_ms) = timed(self.query(sql)).await.map_err(server_error)?;
-        Ok(ResultSet {
-            rows: rows(&messages),
-            latency_ms,
-            tls: Some(if self.uses_tls {
-                "as configured"
-            } else {
-                "none"
-            }),
-        })
+        let mut result = simple_query(&self.client, sql).await;
+        // Only the task knows why the connection has ended.
+        if result.as_ref().is_err_and(Error::is_closed)
+            && let Some(task) = self.task.take()
+            && let Ok(Err(cause)) = task.await
+        {
+            result = Err(cause);
+        }
+        let mut answer = result.map_err(server_error)?;
+        answer.tls = Some(if self.uses_tls {
+            "as configured"
+        } else {
+            "none"
+        });
+        Ok(answer)
     }
 
     fn has_ended(&self) -> bool {
@@ -328,17 +333,6 @@ impl Connection {
             task: Some(task),
             uses_tls: is_used.load(Ordering::Relaxed),
         })
-    }
-
-    async fn query(&mut self, sql: &str) -> Result<Vec<SimpleQueryMessage>, Error> {
-        match self.client.simple_query(sql).await {
-            // Only the task knows why the connection has ended.
-            Err(closed) if closed.is_closed() => match self.task.take() {
-                Some(task) => Err(task.await.ok().and_then(Result::err).unwrap_or(closed)),
-                None => Err(closed),
-            },
-            answer => answer,
-        }
     }
 }
 
