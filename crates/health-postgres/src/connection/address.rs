@@ -87,21 +87,18 @@ pub(super) struct TlsSettings {
 impl TlsSettings {
     /// Reads the files. They may have been renewed since the last connection.
     pub(super) fn connector(&self) -> Result<MakeRustlsConnect, InvalidSettings> {
-        let tls = match (&self.root, self.mode) {
+        let mut tls = match (&self.root, self.mode) {
             (None, Mode::Allow | Mode::Prefer | Mode::Require) => Tls::not_verified(),
             // Anyone can get a certificate from a public authority, so only the host name proves something.
             (None, _) => Tls::default(),
             (Some(root), Mode::VerifyFull) => Tls::with_roots_pem(read("sslrootcert", root)?)?,
             (Some(root), _) => Tls::with_roots_pem(read("sslrootcert", root)?)?.any_host_name(),
         };
-        let tls = match &self.certificate {
-            Some(certificate) => {
-                let key = self.key.as_ref().unwrap_or(certificate);
-                let (certificate, key) = (read("sslcert", certificate)?, read("sslkey", key)?);
-                tls.client_certificate(ClientCertificate::from_pem(certificate, key)?)
-            }
-            None => tls,
-        };
+        if let Some(certificate) = &self.certificate {
+            let key = self.key.as_ref().unwrap_or(certificate);
+            let (certificate, key) = (read("sslcert", certificate)?, read("sslkey", key)?);
+            tls = tls.client_certificate(ClientCertificate::from_pem(certificate, key)?);
+        }
         let mut config = tls.client_config()?;
         config.enable_sni = self.sends_host_name;
         // `sslnegotiation=direct` requires it.
@@ -174,12 +171,10 @@ pub(super) fn parse(
     let [root, certificate, key] =
         [root, certificate, key].map(|path| path.filter(|path| !path.is_empty()));
     let has_system_roots = root.as_deref() == Some("system");
-    let mode = parse_mode(mode.as_deref(), has_system_roots)?;
-    let mode = if requires_tls {
-        mode.max(Mode::Require)
-    } else {
-        mode
-    };
+    let mut mode = parse_mode(mode.as_deref(), has_system_roots)?;
+    if requires_tls {
+        mode = mode.max(Mode::Require);
+    }
     if config.get_ssl_negotiation() == SslNegotiation::Direct && mode < Mode::Require {
         return Err(invalid(
             "sslnegotiation=direct needs sslmode=require, verify-ca or verify-full",

@@ -223,16 +223,10 @@ async fn open_with_fallback(
         _ => return open(SslMode::Require).await.map_err(server_error),
     };
     match open(first).await {
-        Err(first) if may_depend_on_transport(&first) => {
-            let result = open(second).await;
-            result.map_err(|second| {
-                if may_depend_on_transport(&second) {
-                    first
-                } else {
-                    second
-                }
-            })
-        }
+        Err(first) if may_depend_on_transport(&first) => match open(second).await {
+            Err(second) if may_depend_on_transport(&second) => Err(first),
+            result => result,
+        },
         result => result,
     }
     .map_err(server_error)
