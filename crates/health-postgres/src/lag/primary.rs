@@ -132,12 +132,7 @@ impl PostgresPrimary {
             .observe(end, text(primary, 2)?.unwrap_or_default());
         let mut earlier_replies = mem::take(&mut history.replies);
         for row in standbys {
-            let (slot, address) = (text(row, 1)?, text(row, 2)?);
-            let name = self
-                .name(text(row, 0)?, slot, address)
-                .or(slot)
-                .or(address)
-                .unwrap_or("unnamed");
+            let name = self.name(row)?;
             let Some(state) = text(row, 3)? else {
                 return Err(SourceError::new(
                     "postgres hides the standbys from this user; GRANT pg_monitor to the user",
@@ -176,18 +171,15 @@ impl PostgresPrimary {
         Ok(readings)
     }
 
-    fn name<'a>(
-        &self,
-        application: Option<&'a str>,
-        slot: Option<&'a str>,
-        address: Option<&'a str>,
-    ) -> Option<&'a str> {
+    fn name<'a>(&self, row: &'a TextRow) -> Result<&'a str, SourceError> {
+        let (application, slot, address) = (text(row, 0)?, text(row, 1)?, text(row, 2)?);
         let preferred = match self.named_by {
             NamedBy::ApplicationName => application,
             NamedBy::Slot => slot,
             NamedBy::Address => address,
         };
-        preferred.or(application).filter(|name| !name.is_empty())
+        let name = preferred.or(application).filter(|name| !name.is_empty());
+        Ok(name.or(slot).or(address).unwrap_or("unnamed"))
     }
 }
 
