@@ -208,10 +208,10 @@ impl<'a> Slot<'a> {
         if self.wal_status == Some("lost") {
             return Err(SourceError::new("the slot has lost its log"));
         }
-        let confirmed = if self.is_logical {
-            self.confirmed
+        let (confirmed, report_interval) = if self.is_logical {
+            (self.confirmed, CONFIRM_INTERVAL)
         } else {
-            self.restart
+            (self.restart, Duration::ZERO)
         };
         let confirmed = confirmed.ok_or_else(|| SourceError::new("the slot was never used"))?;
         let is_streamed = !self.is_logical || self.plugin == Some("pgoutput");
@@ -224,11 +224,7 @@ impl<'a> Slot<'a> {
             .stopped(is_streamed && !self.is_active)
             .unproven(!self.is_logical)
             .waitable(self.is_logical)
-            .report_interval(if self.is_logical {
-                CONFIRM_INTERVAL
-            } else {
-                Duration::ZERO
-            })
+            .report_interval(report_interval)
             .partial_entry(self.is_logical && flush.is_partial(confirmed))
             .epoch(timeline))
     }
