@@ -6,7 +6,7 @@ use health_checks::InvalidSettings;
 use health_checks::server::ErrorKind;
 use health_lag::SourceError;
 
-use super::query::{deadline, query, source_error, unexpected_answer, value};
+use super::query::{deadline, query, source_error, unexpected_answer, value, write};
 use crate::NAME;
 use crate::connection::{ConnectionSource, NO_TABLE};
 
@@ -76,10 +76,7 @@ impl HeartbeatTable {
                 "CREATE TABLE IF NOT EXISTS {table} (ts VARCHAR(26) NOT NULL, \
                  server_id INT UNSIGNED NOT NULL PRIMARY KEY)"
             );
-            primary
-                .write(&create, deadline())
-                .await
-                .map_err(source_error)?;
+            write(primary, &create).await?;
         }
         let next = format!(
             "SELECT DATE_FORMAT(next, {FORMAT}), TIMESTAMPDIFF(MICROSECOND, '1970-01-01', next) \
@@ -95,14 +92,11 @@ impl HeartbeatTable {
         }
         // A literal is replicated correctly in every format of the binary log. `GREATEST` keeps a later
         // time of another writer.
-        let write = format!(
+        let insert = format!(
             "INSERT INTO {table} (ts, server_id) VALUES ('{text}', {id}) \
              ON DUPLICATE KEY UPDATE ts = GREATEST(ts, '{text}')"
         );
-        primary
-            .write(&write, deadline())
-            .await
-            .map_err(source_error)?;
+        write(primary, &insert).await?;
         Ok(next)
     }
 }

@@ -20,6 +20,10 @@ pub(super) async fn query(source: &ConnectionSource, sql: &str) -> Result<Result
     source.query(sql, deadline()).await.map_err(source_error)
 }
 
+pub(super) async fn write(source: &ConnectionSource, sql: &str) -> Result<(), SourceError> {
+    source.write(sql, deadline()).await.map_err(source_error)
+}
+
 /// A column of the first row of an answer.
 pub(super) fn value<T: FromStr>(answer: &ResultSet, column: usize) -> Result<T, SourceError> {
     answer.value(column).map_err(source_error)
