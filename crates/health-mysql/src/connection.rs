@@ -54,12 +54,9 @@ impl ConnectionSource {
     /// Sends a query whose first column is `@@global.read_only`. Closes a connection to a read-only
     /// server, so that the next one follows a failover.
     pub(crate) async fn query_primary(&self, sql: &str, deadline: Instant) -> Response {
-        let keep: Keep = |result| {
-            let read_only = result
-                .as_ref()
-                .ok()
-                .and_then(|rows| rows.value::<String>(0).ok());
-            read_only.is_none_or(|value| is_off(&value))
+        let keep: Keep = |response| match response {
+            Ok(answer) => answer.is_off(0).unwrap_or(true),
+            Err(_) => true,
         };
         self.0.query(sql, deadline, keep).await
     }
@@ -143,6 +140,11 @@ impl ResultSet {
     pub(crate) fn value<T: FromStr>(&self, column: usize) -> Result<T, ServerError> {
         let row = self.rows.first().ok_or_else(unexpected_answer)?;
         row.value(column).ok_or_else(unexpected_answer)
+    }
+
+    /// Whether the system variable in a column of the first row is off.
+    pub(crate) fn is_off(&self, column: usize) -> Result<bool, ServerError> {
+        Ok(is_off(&self.value::<String>(column)?))
     }
 }
 

@@ -1,12 +1,10 @@
 //! Which server follows which: channels, cascades and promotions.
 
-use std::time::Instant;
-
 use health_checks::server::ServerError;
 use health_lag::SourceError;
 
 use super::query::{deadline, source_error};
-use crate::connection::{ConnectionSource, is_off};
+use crate::connection::ConnectionSource;
 use crate::replication::Channel;
 
 /// A server's place in replication.
@@ -26,23 +24,16 @@ impl Server {
         CONCAT(@@global.hostname, ':', @@global.port)";
 
     pub(super) async fn query(source: &ConnectionSource) -> Result<Self, SourceError> {
-        Self::read(source, false, deadline())
-            .await
-            .map_err(source_error)
+        Self::read(source, false).await.map_err(source_error)
     }
 
     /// Also closes a connection to a read-only server, so that the next poll follows a failover.
     pub(super) async fn query_primary(source: &ConnectionSource) -> Result<Self, SourceError> {
-        Self::read(source, true, deadline())
-            .await
-            .map_err(source_error)
+        Self::read(source, true).await.map_err(source_error)
     }
 
-    async fn read(
-        source: &ConnectionSource,
-        is_primary: bool,
-        deadline: Instant,
-    ) -> Result<Self, ServerError> {
+    async fn read(source: &ConnectionSource, is_primary: bool) -> Result<Self, ServerError> {
+        let deadline = deadline();
         let row = if is_primary {
             source.query_primary(Self::SQL, deadline).await?
         } else {
@@ -50,10 +41,10 @@ impl Server {
         };
         let version: String = row.value(3)?;
         Ok(Self {
-            is_writable: is_off(&row.value::<String>(0)?),
+            is_writable: row.is_off(0)?,
             id: row.value(1)?,
             address: row.value(4)?,
-            has_binlog: !is_off(&row.value::<String>(2)?),
+            has_binlog: !row.is_off(2)?,
             channels: Channel::query(source, &version, deadline).await?,
             version,
         })
