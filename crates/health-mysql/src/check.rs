@@ -159,25 +159,21 @@ impl MysqlCheck {
             return Ok(());
         }
         let sql = "SELECT @@global.read_only, @@global.innodb_read_only, @@global.max_connections, @@version";
-        let Expectations {
-            writable: expects_writes,
-            role: expected_role,
-            ..
-        } = self.expectations;
-        let variables = if expects_writes || expected_role == Some(DatabaseRole::Primary) {
-            self.source.query_primary(sql, deadline).await?
-        } else {
-            self.source.query(sql, deadline).await?
-        };
+        let expected_role = self.expectations.role;
+        let variables =
+            if self.expectations.writable || expected_role == Some(DatabaseRole::Primary) {
+                self.source.query_primary(sql, deadline).await?
+            } else {
+                self.source.query(sql, deadline).await?
+            };
         let read_only: String = variables.value(0)?;
         let innodb_read_only: String = variables.value(1)?;
         state.writable =
             Some(writable(&read_only, &innodb_read_only).and(self.check_commits(&status)));
         if self.expectations.connections.is_some() {
+            let used = status.number("threads_connected");
             state.connections = Some(ConnectionUsage {
-                used: status
-                    .number("threads_connected")
-                    .ok_or_else(unexpected_answer)?,
+                used: used.ok_or_else(unexpected_answer)?,
                 limit: variables.value(2)?,
             });
         }

@@ -152,19 +152,13 @@ impl MysqlHeartbeat {
             ));
         };
         let (last, now) = (written.unwrap_or(0), server::now());
-        let seen = match previous.filter(|seen| seen.primary_id == primary.id) {
-            Some(seen) if seen.last == last => seen,
-            Some(seen) => Seen {
-                last,
-                since: now,
-                ..seen
-            },
-            None => Seen {
-                primary_id: primary.id,
-                first: last,
-                last,
-                since: now,
-            },
+        let previous = previous.filter(|seen| seen.primary_id == primary.id);
+        let unchanged = previous.filter(|seen| seen.last == last);
+        let seen = Seen {
+            primary_id: primary.id,
+            first: previous.map_or(last, |seen| seen.first),
+            last,
+            since: unchanged.map_or(now, |seen| seen.since),
         };
         *self.seen() = Some(seen);
         if now.saturating_duration_since(seen.since) > self.silence {
