@@ -94,17 +94,10 @@ impl GtidSet {
 
 /// 32 hexadecimal digits in groups of 8, 4, 4, 4 and 12.
 fn uuid(text: &str) -> Option<u128> {
-    let mut groups = text.split('-');
-    let mut digits = String::with_capacity(32);
-    for length in [8, 4, 4, 4, 12] {
-        let group = groups.next()?;
-        if group.len() != length || !group.bytes().all(|c| c.is_ascii_hexdigit()) {
-            return None;
-        }
-        digits.push_str(group);
-    }
-    groups.next().is_none().then_some(())?;
-    u128::from_str_radix(&digits, 16).ok()
+    let has_groups = text.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+    let digits = text.replace('-', "");
+    let is_uuid = has_groups && digits.bytes().all(|c| c.is_ascii_hexdigit());
+    is_uuid.then(|| u128::from_str_radix(&digits, 16).ok())?
 }
 
 /// A letter or an underscore, and up to 31 of these and digits, in any case.
