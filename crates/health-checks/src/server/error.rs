@@ -1,5 +1,6 @@
 //! Errors of servers: a public message that says what was observed, and the private error for the log.
 
+use std::borrow::Cow;
 use std::error::Error;
 use std::fmt::{self, Display};
 use std::future::Future;
@@ -88,20 +89,14 @@ impl ErrorKind {
         )
     }
 
-    /// What was observed of the server `name`.
-    fn describe(&self, name: &str) -> String {
-        let observed = match self {
-            Self::PoolClosed => return format!("{name} cannot be queried: the pool is closed"),
-            Self::Pool => {
-                return format!(
-                    "{name} cannot be queried: the pool failed to provide a connection"
-                );
-            }
-            Self::TimedOut(Stage::Pool) => {
-                return format!("{name} cannot be queried: no free connection in the pool");
-            }
-            Self::Tls => return format!("{name} has no TLS connection"),
-            Self::Code(code) => return format!("{name} responded with {code}"),
+    /// What was observed, as a sentence without its subject.
+    fn describe(&self) -> Cow<'static, str> {
+        Cow::Borrowed(match self {
+            Self::Code(code) => return format!("responded with {code}").into(),
+            Self::PoolClosed => "cannot be queried: the pool is closed",
+            Self::Pool => "cannot be queried: the pool failed to provide a connection",
+            Self::TimedOut(Stage::Pool) => "cannot be queried: no free connection in the pool",
+            Self::Tls => "has no TLS connection",
             Self::PoolBusy => "responds, but the pool has no free connection",
             Self::Permission => "denied permission",
             Self::Refused => "is not accepting connections",
@@ -119,8 +114,7 @@ impl ErrorKind {
             Self::TimedOut(Stage::Answer) => "did not respond in time",
             Self::Specific(observed) => observed,
             Self::Other => "cannot be checked",
-        };
-        format!("{name} {observed}")
+        })
     }
 }
 
@@ -189,10 +183,10 @@ impl ServerError {
     }
 
     fn message(&self, name: &str) -> String {
-        let observed = self.kind.describe(name);
+        let observed = self.kind.describe();
         match &self.quote {
-            Some(quote) => format!("{observed}: {quote}"),
-            None => observed,
+            Some(quote) => format!("{name} {observed}: {quote}"),
+            None => format!("{name} {observed}"),
         }
     }
 
