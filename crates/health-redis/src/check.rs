@@ -171,21 +171,18 @@ struct RedisState {
 
 impl RedisState {
     fn details(&self, outcome: Outcome) -> Outcome {
-        let outcome = outcome.detail_if_known("latency_ms", self.latency_ms);
-        let outcome = match &self.replication {
-            Some(Replication::Primary { replicas }) => outcome
-                .detail("role", DatabaseRole::Primary.to_string())
-                .detail("connected_replicas", *replicas),
-            Some(Replication::Replica(link)) => {
-                let outcome = outcome.detail("role", DatabaseRole::Replica.to_string());
-                match link {
-                    LinkStatus::Down(Some(seconds)) => {
-                        outcome.detail("link_down_seconds", *seconds)
-                    }
-                    _ => outcome,
-                }
+        let role = self.replication.as_ref().map(Replication::role);
+        let outcome = outcome
+            .detail_if_known("latency_ms", self.latency_ms)
+            .detail_if_known("role", role.map(|role| role.to_string()));
+        let outcome = match self.replication {
+            Some(Replication::Primary { replicas }) => {
+                outcome.detail("connected_replicas", replicas)
             }
-            None => outcome,
+            Some(Replication::Replica(LinkStatus::Down(seconds))) => {
+                outcome.detail_if_known("link_down_seconds", seconds)
+            }
+            _ => outcome,
         };
         let Some(memory) = &self.memory else {
             return outcome;
@@ -200,28 +197,15 @@ impl RedisState {
 }
 
 fn judge_role(expected: DatabaseRole, found: &Replication) -> Assessment {
-    use DatabaseRole::Primary;
-    let (status, text) = match (expected, found) {
-        (Primary, Replication::Primary { .. }) => (Status::Healthy, "is a primary"),
-        (Primary, Replication::Replica(_)) => (
-            Status::Unhealthy,
-            "redis is a replica where a primary is expected",
-        ),
-        (_, Replication::Replica(LinkStatus::Up)) => (Status::Healthy, "is a replica"),
-        (_, Replication::Primary { .. }) => (
-            Status::Unhealthy,
-            "redis is a primary where a replica is expected",
-        ),
-        (_, Replication::Replica(LinkStatus::Synchronising)) => (
-            Status::Unhealthy,
-            "redis replica is loading its primary's data",
-        ),
-        (_, Replication::Replica(LinkStatus::Down(_))) => (
-            Status::Unhealthy,
-            "redis replica has no link to its primary",
-        ),
+    use DatabaseRole::Replica;
+    let problem = match (expected, found) {
+        (Replica, Replication::Replica(LinkStatus::Synchronising)) => {
+            "is loading its primary's data"
+        }
+        (Replica, Replication::Replica(LinkStatus::Down(_))) => "has no link to its primary",
+        _ => return server::judge_role(NAME, expected, found.role()),
     };
-    (status, text.to_owned())
+    (Status::Unhealthy, format!("redis replica {problem}"))
 }
 
 fn judge_memory(limits: StatusLimits, memory: &Memory) -> Assessment {

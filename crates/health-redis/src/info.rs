@@ -1,6 +1,6 @@
 //! Reads what the server answers to `INFO`.
 
-use health_checks::server::{ErrorKind, ServerError};
+use health_checks::server::{DatabaseRole, ErrorKind, ServerError};
 use redis::{FromRedisValue, InfoDict};
 
 use crate::connection::ConnectionSource;
@@ -10,9 +10,7 @@ pub(crate) async fn info(
     source: &ConnectionSource,
     section: &str,
 ) -> Result<InfoDict, ServerError> {
-    source
-        .query(&redis::cmd("INFO").arg(section).to_owned())
-        .await
+    source.query(redis::cmd("INFO").arg(section)).await
 }
 
 /// From `INFO replication`.
@@ -42,6 +40,13 @@ pub(crate) struct Memory {
 }
 
 impl Replication {
+    pub(crate) fn role(&self) -> DatabaseRole {
+        match self {
+            Self::Primary { .. } => DatabaseRole::Primary,
+            Self::Replica(_) => DatabaseRole::Replica,
+        }
+    }
+
     pub(crate) fn read(info: &InfoDict) -> Result<Self, ServerError> {
         let role: String = field(info, "role")?;
         match role.as_str() {

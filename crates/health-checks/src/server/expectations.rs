@@ -71,7 +71,7 @@ pub fn judge(name: &str, expectations: Expectations, state: &ServerState) -> Out
         assessments.push(judge_writable(name, state.writable));
     }
     if let Some(expected) = expectations.role {
-        assessments.push(judge_role(name, expected, state));
+        assessments.push(judge_replication(name, expected, state));
     }
     if let Some(limits) = expectations.connections {
         assessments.push(judge_connections(name, limits, state.connections));
@@ -94,19 +94,24 @@ fn judge_writable(name: &str, writable: Option<Result<(), &'static str>>) -> Ass
     }
 }
 
-fn judge_role(name: &str, expected: DatabaseRole, state: &ServerState) -> Assessment {
+fn judge_replication(name: &str, expected: DatabaseRole, state: &ServerState) -> Assessment {
     match (state.role, state.replicating) {
         (Some(DatabaseRole::Replica), Some(false)) if expected == DatabaseRole::Replica => (
             Status::Unhealthy,
             format!("{name} is a replica, but its replication has stopped"),
         ),
-        (Some(role), _) if role == expected => (Status::Healthy, format!("is a {role}")),
-        (Some(role), _) => (
-            Status::Unhealthy,
-            format!("{name} is a {role} where a {expected} is expected"),
-        ),
+        (Some(role), _) => judge_role(name, expected, role),
         (None, _) => unknown(name, "its role"),
     }
+}
+
+/// Compares the role of the server `name` with the expected one.
+pub fn judge_role(name: &str, expected: DatabaseRole, role: DatabaseRole) -> Assessment {
+    if role == expected {
+        return (Status::Healthy, format!("is a {role}"));
+    }
+    let text = format!("{name} is a {role} where a {expected} is expected");
+    (Status::Unhealthy, text)
 }
 
 fn judge_connections(

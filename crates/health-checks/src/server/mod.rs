@@ -67,7 +67,9 @@ pub use {
     credentials::{Credentials, describe_parameter},
     endpoints::connect_to_any,
     error::timed,
-    expectations::{Assessment, ConnectionUsage, Expectations, ServerState, judge, worst},
+    expectations::{
+        Assessment, ConnectionUsage, Expectations, ServerState, judge, judge_role, worst,
+    },
     pool::{Ping, diagnose_pool, finish_login},
     query::CustomClient,
 };
