@@ -3,8 +3,7 @@
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server::{
-    self, Assessment, DatabaseRole, ErrorKind, FRACTIONS, ServerError, StatusLimits, percent,
-    to_f64, worst,
+    self, Assessment, DatabaseRole, ErrorKind, FRACTIONS, ServerError, StatusLimits, percent, worst,
 };
 use health_core::{Check, CheckContext, Outcome, Registration, Status};
 use tokio::time::timeout_at;
@@ -187,7 +186,7 @@ impl RedisState {
         let Some(memory) = &self.memory else {
             return outcome;
         };
-        let used = memory.limit_bytes.map(|limit| percent(used(memory, limit)));
+        let used = memory.used_fraction().map(percent);
         outcome
             .detail("used_memory_bytes", memory.used_bytes)
             .detail("eviction_policy", memory.eviction_policy.as_str())
@@ -209,28 +208,19 @@ fn judge_role(expected: DatabaseRole, found: &Replication) -> Assessment {
 }
 
 fn judge_memory(limits: StatusLimits, memory: &Memory) -> Assessment {
-    let Some(limit_bytes) = memory.limit_bytes else {
+    let Some(used) = memory.used_fraction() else {
         return (
             Status::Degraded,
             "redis has no maxmemory, so its limit is unknown".to_owned(),
         );
     };
-    let used = used(memory, limit_bytes);
     let (status, limit) = limits.judge(used);
     let (used, limit) = (percent(used), percent(limit));
-    let server = if status == Status::Healthy {
-        ""
-    } else {
-        "redis "
-    };
-    (
-        status,
-        format!("{server}memory {used} % used, limit {limit} %"),
-    )
-}
-
-fn used(memory: &Memory, limit_bytes: u64) -> f64 {
-    to_f64(memory.used_bytes) / to_f64(limit_bytes)
+    let text = format!("memory {used} % used, limit {limit} %");
+    match status {
+        Status::Healthy => (status, text),
+        _ => (status, format!("redis {text}")),
+    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Reads what the server answers to `INFO`.
 
-use health_checks::server::{DatabaseRole, ErrorKind, ServerError};
+use health_checks::server::{DatabaseRole, ErrorKind, ServerError, to_f64};
 use redis::{FromRedisValue, InfoDict};
 
 use crate::connection::ConnectionSource;
@@ -63,6 +63,11 @@ impl Replication {
 }
 
 impl Memory {
+    /// `None` without a limit.
+    pub(crate) fn used_fraction(&self) -> Option<f64> {
+        Some(to_f64(self.used_bytes) / to_f64(self.limit_bytes?))
+    }
+
     pub(crate) fn read(info: &InfoDict) -> Result<Self, ServerError> {
         Ok(Self {
             used_bytes: field(info, "used_memory")?,

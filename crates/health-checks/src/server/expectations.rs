@@ -122,24 +122,15 @@ fn judge_connections(
     let Some(connections) = connections else {
         return unknown(name, "its connections");
     };
-    let used = used_fraction(connections);
-    let (status, limit) = limits.judge(used);
-    let ConnectionUsage {
-        used: count,
-        limit: max,
-    } = connections;
-    let subject = match status {
-        Status::Healthy => String::new(),
-        _ => format!("{name} has "),
-    };
-    (
-        status,
-        format!(
-            "{subject}{count} of {max} connections in use, {} %, limit {} %",
-            percent(used),
-            percent(limit)
-        ),
-    )
+    let fraction = used_fraction(connections);
+    let (status, threshold) = limits.judge(fraction);
+    let (fraction, threshold) = (percent(fraction), percent(threshold));
+    let ConnectionUsage { used, limit } = connections;
+    let text = format!("{used} of {limit} connections in use, {fraction} %, limit {threshold} %");
+    match status {
+        Status::Healthy => (status, text),
+        _ => (status, format!("{name} has {text}")),
+    }
 }
 
 fn details(state: &ServerState, outcome: Outcome) -> Outcome {
