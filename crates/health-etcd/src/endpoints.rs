@@ -88,9 +88,8 @@ fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
     let (credentials, authority) = match rest.rsplit_once('@') {
         Some((userinfo, _)) if userinfo.contains(['/', '#', ' ']) => return None,
         Some((userinfo, authority)) => {
-            let credentials = Credentials::parse(userinfo)?;
-            credentials.password.as_ref()?;
-            (Some(credentials), authority)
+            let (user, password) = userinfo.split_once(':')?;
+            (Some(Credentials::decode(user, Some(password))?), authority)
         }
         None => (None, rest),
     };
@@ -162,6 +161,7 @@ mod tests {
                 &["a", "b"],
                 Some(("root", "sw:0rd")),
             ),
+            ("root:a:b@a:1", &["a:1"], &["a"], Some(("root", "a:b"))),
             (
                 "root:sw0rdfish@a:1,https://root:sw0rdfish@a:2",
                 &["a:1", "https://a:2"],

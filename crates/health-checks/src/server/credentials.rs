@@ -14,16 +14,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Parses `user[:password]` with percent-encoding; `None` if it is not valid UTF-8 or has no user.
-    pub fn parse(userinfo: &str) -> Option<Self> {
-        let (user, password) = match userinfo.split_once(':') {
-            Some((user, password)) => (user, Some(password)),
-            None => (userinfo, None),
-        };
-        Self::decode(user, password)
-    }
-
-    /// Decodes a user and a password.
+    /// Decodes a percent-encoded user and password; `None` if one is not valid UTF-8, or the user is empty.
     pub fn decode(user: &str, password: Option<&str>) -> Option<Self> {
         let text = |encoded: &str| {
             let decoded = percent_decode_str(encoded).decode_utf8().ok()?;
@@ -63,23 +54,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn userinfo_is_parsed() {
-        for (text, user, password) in [
-            ("root", "root", None),
-            ("root:", "root", Some("")),
-            ("root:sw0rdfish", "root", Some("sw0rdfish")),
-            ("ro%40ot:sw%3A%2F0", "ro@ot", Some("sw:/0")),
-            ("root:a:b", "root", Some("a:b")),
+    fn userinfo_is_decoded() {
+        for (encoded, user, password) in [
+            (("root", None), "root", None),
+            (("root", Some("")), "root", Some("")),
+            (("root", Some("sw0rdfish")), "root", Some("sw0rdfish")),
+            (("ro%40ot", Some("sw%3A%2F0")), "ro@ot", Some("sw:/0")),
+            (("root", Some("a:b")), "root", Some("a:b")),
         ] {
-            let read = Credentials::parse(text).unwrap();
+            let read = Credentials::decode(encoded.0, encoded.1).unwrap();
             assert_eq!(
                 (read.user.as_str(), read.password.as_deref()),
                 (user, password)
             );
             assert!(!format!("{read:?}").contains("ro"), "{read:?}");
         }
-        for invalid in ["", ":sw0rdfish", "%ff:sw0rdfish", "root:%ff"] {
-            assert_eq!(Credentials::parse(invalid), None, "{invalid}");
+        for (user, password) in [
+            ("", None),
+            ("", Some("sw0rdfish")),
+            ("%ff", Some("sw0rdfish")),
+            ("root", Some("%ff")),
+        ] {
+            assert_eq!(Credentials::decode(user, password), None, "{user}");
         }
     }
 }
