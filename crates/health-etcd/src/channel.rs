@@ -4,7 +4,6 @@
 //! The channel also does the TLS handshake. tonic takes no crypto provider, and the TLS features of `etcd-client`
 //! conflict with a service that uses OpenSSL.
 
-use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -37,26 +36,19 @@ use health_checks::server::Resolver;
 /// How many requests may wait for a connection.
 const BUFFER: usize = 16;
 
-/// The resolvers of one check, one for each name, with the number of its lookups.
-#[derive(Clone)]
-pub(crate) struct Resolvers(Arc<HashMap<String, (Resolver, AtomicUsize)>>);
+/// Resolves the name of one host, and rotates its addresses.
+#[derive(Default)]
+pub(crate) struct HostResolver {
+    resolver: Resolver,
+    lookups: AtomicUsize,
+}
 
-impl Resolvers {
-    pub(crate) fn new(hosts: impl IntoIterator<Item = String>) -> Self {
-        let resolvers = hosts
-            .into_iter()
-            .map(|host| (host, (Resolver::default(), AtomicUsize::new(0))));
-        Self(Arc::new(resolvers.collect()))
-    }
-
-    async fn addresses(self, name: Name) -> io::Result<std::vec::IntoIter<SocketAddr>> {
-        let resolver = self.0.get(name.as_str());
-        let (resolver, lookups) =
-            resolver.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
+impl HostResolver {
+    async fn addresses(self: Arc<Self>, name: Name) -> io::Result<std::vec::IntoIter<SocketAddr>> {
         // The connector knows the port.
-        let mut addresses = resolver.addresses(name.as_str(), 0).await?;
+        let mut addresses = self.resolver.addresses(name.as_str(), 0).await?;
         // A frozen member still accepts connections, so each connection starts with another address.
-        let first = lookups.fetch_add(1, Ordering::Relaxed) % addresses.len().max(1);
+        let first = self.lookups.fetch_add(1, Ordering::Relaxed) % addresses.len().max(1);
         addresses.rotate_left(first);
         Ok(addresses.into_iter())
     }
@@ -64,15 +56,15 @@ impl Resolvers {
 
 /// Connects to one endpoint.
 pub(crate) struct Connector {
-    pub(crate) resolvers: Resolvers,
+    pub(crate) resolver: Arc<HostResolver>,
     pub(crate) tls: Option<TlsConnector>,
 }
 
 impl Connector {
     /// The channel that tonic would make, but with our resolver and TLS. It connects when it is first used.
     fn channel(&self, endpoint: Endpoint) -> Result<tonic::transport::Channel, BoxError> {
-        let resolvers = self.resolvers.clone();
-        let resolver = tower::service_fn(move |name| resolvers.clone().addresses(name));
+        let resolver = self.resolver.clone();
+        let resolver = tower::service_fn(move |name| resolver.clone().addresses(name));
         let mut connector = HttpConnector::new_with_resolver(resolver);
         connector.enforce_http(false);
         connector.set_nodelay(endpoint.get_tcp_nodelay());

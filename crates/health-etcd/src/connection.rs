@@ -1,5 +1,6 @@
 //! The client of the service, or a dedicated client.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,7 +10,7 @@ use health_checks::InvalidSettings;
 use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 
-use crate::channel::{Connector, Resolvers};
+use crate::channel::{Connector, HostResolver};
 use crate::endpoints::{Address, Endpoints};
 use crate::error::{is_broken, is_stale_token};
 use crate::hedge::{Hedge, MAX_ATTEMPTS};
@@ -38,11 +39,10 @@ enum Source {
     Owned(Box<Members>),
 }
 
-/// The members of the cluster, and how to connect to them.
+/// The members of the cluster.
 struct Members {
     /// Never empty.
     endpoints: Vec<Endpoint>,
-    resolvers: Resolvers,
     /// The endpoint that a call tries first, modulo their number. It only grows, so calls that
     /// fail together advance it once, and a late failure cannot set it back.
     cursor: AtomicUsize,
@@ -50,6 +50,8 @@ struct Members {
 
 struct Endpoint {
     address: Address,
+    /// Shared by the endpoints of a host.
+    resolver: Arc<HostResolver>,
     tls: Option<TlsConnector>,
     options: ConnectOptions,
     client: Mutex<Arc<OnceCell<Client>>>,
@@ -136,25 +138,23 @@ impl ConnectionSource {
         configure: impl Fn(ConnectOptions) -> ConnectOptions,
     ) -> Result<Self, InvalidSettings> {
         let endpoints = Endpoints::parse(endpoints)?;
+        let mut resolvers = HashMap::new();
         let endpoint = |address: &Address| {
+            let resolver = resolvers.entry(address.authority.host().to_owned());
             let mut options = configure(ConnectOptions::new());
             if let Some(login) = endpoints.credentials.clone() {
                 options = options.with_user(login.user, login.password.unwrap_or_default());
             }
             Endpoint {
                 address: address.clone(),
+                resolver: Arc::clone(resolver.or_default()),
                 tls: endpoints.tls(address),
                 options,
                 client: Mutex::default(),
             }
         };
-        let hosts = endpoints
-            .addresses
-            .iter()
-            .map(|address| address.authority.host().to_owned());
         let members = Members {
             endpoints: endpoints.addresses.iter().map(endpoint).collect(),
-            resolvers: Resolvers::new(hosts),
             cursor: AtomicUsize::new(0),
         };
         Ok(Self {
@@ -186,7 +186,7 @@ impl ConnectionSource {
                 } else {
                     MAX_ATTEMPTS
                 };
-                let attempt = |number| Box::pin(members.send(first + number, &request));
+                let attempt = |number| Box::pin(members.endpoint(first + number).send(&request));
                 let (result, winner) = self.hedge.run(limit, attempt).await;
                 guard.finish(winner);
                 result
@@ -200,45 +200,44 @@ impl Members {
     fn endpoint(&self, cursor: usize) -> &Endpoint {
         &self.endpoints[cursor % self.endpoints.len()]
     }
+}
 
-    async fn connect(&self, endpoint: &Endpoint) -> Result<Client, Error> {
+impl Endpoint {
+    async fn connect(&self) -> Result<Client, Error> {
         let connect = |url: String, tls| {
-            let resolvers = self.resolvers.clone();
-            let options = Some(endpoint.options.clone());
-            Client::connect_with_balanced_channel([url], options, Connector { resolvers, tls })
+            let resolver = self.resolver.clone();
+            let options = Some(self.options.clone());
+            Client::connect_with_balanced_channel([url], options, Connector { resolver, tls })
         };
-        if endpoint.tls.is_some() {
+        if self.tls.is_some() {
             // Our connector does the handshake, so the client must not.
-            let url = format!("http://{}", endpoint.address.authority);
-            match connect(url, endpoint.tls.clone()).await {
+            let url = format!("http://{}", self.address.authority);
+            match connect(url, self.tls.clone()).await {
                 // The client refuses that URL if the service has given it TLS options, which then apply instead.
                 Err(Error::InvalidArgs(_)) => {}
                 result => return result,
             }
         }
-        connect(endpoint.address.url(), None).await
+        connect(self.address.url(), None).await
     }
 
-    async fn send<T, F>(&self, cursor: usize, request: &impl Fn(Client) -> F) -> Result<T, Error>
+    async fn send<T, F>(&self, request: &impl Fn(Client) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let endpoint = self.endpoint(cursor);
-        let kept = endpoint.client().clone();
+        let kept = self.client().clone();
         if let Some(client) = kept.get() {
             match send(client, request).await {
                 // The server may have closed an idle connection.
-                Err(error) if is_broken(&error) => endpoint.disconnect(),
+                Err(error) if is_broken(&error) => self.disconnect(),
                 result => return result,
             }
         }
-        let connect = || self.connect(endpoint);
-        let client = endpoint.client().clone();
+        let connect = || self.connect();
+        let client = self.client().clone();
         send(client.get_or_try_init(connect).await?, request).await
     }
-}
 
-impl Endpoint {
     fn client(&self) -> MutexGuard<'_, Arc<OnceCell<Client>>> {
         self.client.lock().unwrap_or_else(PoisonError::into_inner)
     }
