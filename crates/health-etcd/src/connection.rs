@@ -176,7 +176,7 @@ impl ConnectionSource {
             }
             Source::Owned(members) => {
                 let first = members.cursor.load(Ordering::Relaxed);
-                let guard = CursorGuard {
+                let mut guard = CursorGuard {
                     members,
                     first,
                     winner: None,
@@ -188,7 +188,8 @@ impl ConnectionSource {
                 };
                 let attempt = |number| Box::pin(members.endpoint(first + number).send(&request));
                 let (result, winner) = self.hedge.run(limit, attempt).await;
-                guard.finish(winner);
+                guard.winner = winner;
+                drop(guard);
                 result
             }
         }
@@ -251,20 +252,11 @@ impl Endpoint {
     }
 }
 
-impl CursorGuard<'_> {
-    fn finish(mut self, winner: Option<usize>) {
-        self.winner = winner;
-    }
-}
-
 impl Drop for CursorGuard<'_> {
     fn drop(&mut self) {
-        let Self {
-            members,
-            first,
-            winner,
-        } = *self;
-        let steps = winner.map_or(1, |attempt| attempt % members.endpoints.len());
+        let (members, first) = (self.members, self.first);
+        let count = members.endpoints.len();
+        let steps = self.winner.map_or(1, |attempt| attempt % count);
         if steps > 0 && members.cursor.fetch_max(first + steps, Ordering::Relaxed) == first {
             members.endpoint(first).disconnect();
         }
