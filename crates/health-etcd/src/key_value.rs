@@ -105,16 +105,13 @@ impl KeyValue for EtcdKeyValue {
             if let Some(lease) = lease {
                 // Revoking a lease deletes its keys, and a late put with the lease fails.
                 match client.lease_client().revoke(lease).await {
-                    Err(error) if !is_not_found(&error) => return Err(error),
-                    Err(_not_found) => {}
-                    Ok(_) => return Ok(()),
+                    Err(error) if is_not_found(&error) => {}
+                    revoked => return revoked.map(drop),
                 }
             }
-            client.kv_client().delete(key, None).await?;
-            Ok(())
+            client.kv_client().delete(key, None).await.map(drop)
         });
-        delete.await.map_err(adapter_error)?;
-        Ok(())
+        delete.await.map_err(adapter_error)
     }
 }
 

@@ -215,12 +215,10 @@ impl Store for EtcdStore {
 }
 
 async fn with_timeout<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, StoreError> {
-    Err(
-        match within(server::now() + TIMEOUT, Stage::Answer, call).await {
-            Ok(Ok(response)) => return Ok(response),
-            Ok(Err(error)) if is_permanent(&error) => StoreError::Refused(adapter_error(error)),
-            Ok(Err(error)) => StoreError::Unavailable(adapter_error(error)),
-            Err(timeout) => StoreError::Unavailable(timeout.into_error(NAME)),
-        },
-    )
+    match within(server::now() + TIMEOUT, Stage::Answer, call).await {
+        Ok(Ok(response)) => Ok(response),
+        Ok(Err(error)) if is_permanent(&error) => Err(StoreError::Refused(adapter_error(error))),
+        Ok(Err(error)) => Err(StoreError::Unavailable(adapter_error(error))),
+        Err(timeout) => Err(StoreError::Unavailable(timeout.into_error(NAME))),
+    }
 }
