@@ -75,20 +75,26 @@ impl NatsCheck {
         self
     }
 
-    async fn measure(&self, deadline: Instant) -> Result<NatsState, ServerError> {
+    async fn measure(&self, deadline: Instant) -> Result<Outcome, ServerError> {
         let connection = within(deadline, Stage::Answer, self.source.open()).await??;
         let echo = within(deadline, Stage::Answer, connection.echo()).await?;
-        let state = NatsState {
-            latency_ms: echo.map_err(server_error)?,
-            version: connection.client.server_info().version,
-            lame_duck: connection.lame_duck(),
-        };
+        let latency_ms = echo.map_err(server_error)?;
+        let version = connection.client.server_info().version;
+        let lame_duck = connection.lame_duck();
         if self.expects_jetstream {
             let available = jetstream::check(&connection.client, deadline).await;
-            available.map_err(|error| error.with_latency(Some(state.latency_ms)))?;
+            available.map_err(|error| error.with_latency(Some(latency_ms)))?;
         }
         self.source.keep(connection);
-        Ok(state)
+        let outcome = if lame_duck {
+            Outcome::degraded("nats is about to shut down (lame duck mode)")
+        } else {
+            Outcome::healthy().with_message("nats delivers messages")
+        };
+        Ok(outcome
+            .detail("latency_ms", latency_ms)
+            .detail("version", version)
+            .detail("lame_duck", lame_duck))
     }
 }
 
@@ -101,31 +107,8 @@ impl From<NatsCheck> for Registration {
 #[async_trait]
 impl Check for NatsCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        match self.measure(server::deadline(cx)).await {
-            Ok(state) => state.outcome(),
-            Err(error) => error.outcome(NAME),
-        }
-    }
-}
-
-/// What one run reads from a server.
-struct NatsState {
-    latency_ms: f64,
-    version: String,
-    lame_duck: bool,
-}
-
-impl NatsState {
-    fn outcome(self) -> Outcome {
-        let outcome = if self.lame_duck {
-            Outcome::degraded("nats is about to shut down (lame duck mode)")
-        } else {
-            Outcome::healthy().with_message("nats delivers messages")
-        };
-        outcome
-            .detail("latency_ms", self.latency_ms)
-            .detail("version", self.version)
-            .detail("lame_duck", self.lame_duck)
+        let measured = self.measure(server::deadline(cx)).await;
+        measured.unwrap_or_else(|error| error.outcome(NAME))
     }
 }
 
