@@ -17,7 +17,7 @@ use health_checks::server::{
 use health_checks::tls::{self, Tls};
 
 use crate::NAME;
-use crate::error::{ClientError, server_error};
+use crate::error::{ClientError, connect_error, server_error};
 
 /// An address at which nothing can listen.
 const UNREACHABLE_ADDRESS: &str = "nats://127.0.0.1:0";
@@ -220,7 +220,7 @@ impl Connector {
                 (ConnectErrorKind::Tls, Some(problem)) => {
                     ServerError::new(ErrorKind::Tls).quoting(problem)
                 }
-                _ => server_error(error.into()),
+                _ => connect_error(&error),
             })
         })
         .await

@@ -3,15 +3,13 @@
 use std::error::Error as _;
 use std::io;
 
-use async_nats::{ConnectError, ConnectErrorKind, PublishError, SubscribeError, rustls};
+use async_nats::{ConnectError, ConnectErrorKind, PublishError, SubscribeError};
 use health_checks::server::{ErrorKind, ServerError, Stage};
 use thiserror::Error;
 
 /// Why a message was not delivered.
 #[derive(Debug, Error)]
 pub(crate) enum ClientError {
-    #[error("cannot connect")]
-    Connect(#[from] ConnectError),
     #[error("the service's client is not connected")]
     Disconnected,
     #[error("cannot subscribe to an inbox: {0}")]
@@ -24,20 +22,16 @@ pub(crate) enum ClientError {
 
 pub(crate) fn server_error(error: ClientError) -> ServerError {
     match error {
-        ClientError::Connect(error) => connect_error(&error),
         ClientError::Lost => ServerError::new(ErrorKind::Ended),
         other => ServerError::new(ErrorKind::Other).quoting(other),
     }
 }
 
-fn connect_error(error: &ConnectError) -> ServerError {
+pub(crate) fn connect_error(error: &ConnectError) -> ServerError {
     let io = error
         .source()
         .and_then(|source| source.downcast_ref::<io::Error>());
-    let is_tls =
-        matches!(io.and_then(io::Error::get_ref), Some(inner) if inner.is::<rustls::Error>());
     let kind = match error.kind() {
-        _ if is_tls => ErrorKind::Tls,
         ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
             ErrorKind::Credentials
         }
@@ -51,11 +45,13 @@ fn connect_error(error: &ConnectError) -> ServerError {
 
 #[cfg(test)]
 mod tests {
+    use async_nats::rustls;
+
     use super::*;
 
     #[test]
     fn errors_are_quoted() {
-        let io = |error: io::Error| ClientError::Connect(error.into());
+        let io = |error: io::Error| connect_error(&error.into());
         for (error, message) in [
             (
                 io(io::ErrorKind::ConnectionRefused.into()),
@@ -66,16 +62,22 @@ mod tests {
                 "nats has no TLS connection: cannot decrypt peer's message",
             ),
             (
-                ConnectError::with_source(ConnectErrorKind::Io, "maximum connections").into(),
+                connect_error(&ConnectError::with_source(
+                    ConnectErrorKind::Io,
+                    "maximum connections",
+                )),
                 "nats cannot be checked: maximum connections",
             ),
             (
-                ClientError::Disconnected,
+                server_error(ClientError::Disconnected),
                 "nats cannot be checked: the service's client is not connected",
             ),
-            (ClientError::Lost, "nats closed the connection"),
+            (
+                server_error(ClientError::Lost),
+                "nats closed the connection",
+            ),
         ] {
-            assert_eq!(server_error(error).outcome("nats").message(), message);
+            assert_eq!(error.outcome("nats").message(), message);
         }
     }
 }
