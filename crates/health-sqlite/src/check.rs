@@ -118,13 +118,10 @@ impl Check for SqliteCheck {
 
 impl DatabaseFile {
     async fn examine(&self, busy_timeout: Duration) -> Result<(), ServerError> {
-        let damage = self.query(busy_timeout).await.map_err(sqlite_error)?;
-        match damage {
-            None => Ok(()),
-            Some(damage) => Err(
-                ServerError::new(ErrorKind::Specific("found damage in the file")).quoting(damage),
-            ),
-        }
+        let Some(damage) = self.query(busy_timeout).await.map_err(sqlite_error)? else {
+            return Ok(());
+        };
+        Err(ServerError::new(ErrorKind::Specific("found damage in the file")).quoting(damage))
     }
 
     /// Runs the queries of the check. Returns the first damage that `quick_check` finds.

@@ -16,16 +16,14 @@ pub(crate) fn sqlite_error(error: Error) -> ServerError {
 /// Whether another connection has the lock that is needed.
 #[cfg(feature = "cluster")]
 pub(crate) fn is_busy(error: &Error) -> bool {
-    let error = error.as_database_error();
-    error.is_some_and(|error| matches!(code(error), 5 | 6))
+    matches!(code(error), Some(5 | 6))
 }
 
 /// Whether the error lasts until an operator acts: a wrong schema, a full disk, or a file that is
 /// read-only, damaged or missing.
 #[cfg(feature = "cluster")]
 pub(crate) fn is_permanent(error: &Error) -> bool {
-    let error = error.as_database_error();
-    error.is_some_and(|error| matches!(code(error), 1 | 3 | 8 | 11 | 13 | 14 | 26))
+    matches!(code(error), Some(1 | 3 | 8 | 11 | 13 | 14 | 26))
 }
 
 /// Whether a table is missing. SQLite has no separate code for that.
@@ -37,7 +35,7 @@ pub(crate) fn is_missing_table(error: &Error) -> bool {
 
 /// The [primary result code](https://www.sqlite.org/rescode.html), which is the low byte.
 #[cfg(feature = "cluster")]
-fn code(error: &dyn sqlx::error::DatabaseError) -> u32 {
-    let code = error.code().and_then(|code| code.parse::<u32>().ok());
-    code.unwrap_or_default() & 0xff
+fn code(error: &Error) -> Option<u32> {
+    let code: u32 = error.as_database_error()?.code()?.parse().ok()?;
+    Some(code & 0xff)
 }
