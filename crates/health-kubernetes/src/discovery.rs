@@ -10,7 +10,7 @@ use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use kube::api::ListParams;
 use kube::{Api, Client};
 
-use crate::error::Access;
+use crate::error::explain;
 
 /// Discovers the pods of a Service, so that the cluster can report a pod that has not joined. It needs a
 /// [permission](crate#permissions).
@@ -58,15 +58,10 @@ impl Discovery for EndpointSlices {
         let (namespace, service) = (&self.namespace, &self.service);
         let api = Api::<EndpointSlice>::namespaced(self.client.clone(), namespace);
         let params = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
-        let access = Access {
-            verb: "list",
-            resource: "endpointslices",
-            namespace,
-        };
         let slices = api
             .list(&params)
             .await
-            .map_err(|error| access.explain(error))?;
+            .map_err(|error| explain("list", "endpointslices", namespace, error))?;
         // A Service without pods has an empty slice.
         if slices.items.is_empty() {
             return Err(

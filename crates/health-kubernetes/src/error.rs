@@ -6,14 +6,6 @@ use std::iter::successors;
 use health_cluster::StoreError;
 use health_core::BoxError;
 
-/// A request, in the terms of a Role.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Access<'a> {
-    pub(crate) verb: &'a str,
-    pub(crate) resource: &'a str,
-    pub(crate) namespace: &'a str,
-}
-
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 struct RequestError {
@@ -21,31 +13,29 @@ struct RequestError {
     source: BoxError,
 }
 
-impl Access<'_> {
-    pub(crate) fn explain(self, error: kube::Error) -> StoreError {
-        let Self {
-            verb,
-            resource,
-            namespace,
-        } = self;
-        let explained = |cause: &str, source| {
-            let message =
-                format!("cannot {verb} {resource} in the namespace `{namespace}`: {cause}");
-            Box::new(RequestError { message, source })
-        };
-        let kube::Error::Api(status) = error else {
-            let causes = successors(error.source(), |error| (*error).source());
-            let cause = causes.last().unwrap_or(&error).to_string();
-            return StoreError::Unavailable(explained(&cause, error.into()));
-        };
-        let (code, reason) = (status.code, &*status.reason);
-        let cause = format!("the API server responded with {code}: {}", status.message);
-        match (code, reason) {
-            (_, "AlreadyExists" | "Conflict") => StoreError::Conflict,
-            (_, "NotFound") if matches!(verb, "patch" | "delete") => StoreError::Conflict,
-            (408 | 429 | 500.., _) => StoreError::Unavailable(explained(&cause, status)),
-            _ => StoreError::Refused(explained(&cause, status)),
-        }
+/// Classifies the error of a request, and names the request in the terms of a Role.
+pub(crate) fn explain(
+    verb: &str,
+    resource: &str,
+    namespace: &str,
+    error: kube::Error,
+) -> StoreError {
+    let explained = |cause: &str, source| {
+        let message = format!("cannot {verb} {resource} in the namespace `{namespace}`: {cause}");
+        Box::new(RequestError { message, source })
+    };
+    let kube::Error::Api(status) = error else {
+        let causes = successors(error.source(), |error| (*error).source());
+        let cause = causes.last().unwrap_or(&error).to_string();
+        return StoreError::Unavailable(explained(&cause, error.into()));
+    };
+    let (code, reason) = (status.code, &*status.reason);
+    let cause = format!("the API server responded with {code}: {}", status.message);
+    match (code, reason) {
+        (_, "AlreadyExists" | "Conflict") => StoreError::Conflict,
+        (_, "NotFound") if matches!(verb, "patch" | "delete") => StoreError::Conflict,
+        (408 | 429 | 500.., _) => StoreError::Unavailable(explained(&cause, status)),
+        _ => StoreError::Refused(explained(&cause, status)),
     }
 }
 
@@ -70,13 +60,8 @@ mod tests {
             ("patch", 500, "", "Unavailable"),
             ("patch", 504, "Timeout", "Unavailable"),
         ] {
-            let access = Access {
-                verb,
-                resource: "leases",
-                namespace: "shop",
-            };
             let status = Status::failure("exceeded quota", reason).with_code(code);
-            let error = access.explain(kube::Error::Api(status.boxed()));
+            let error = explain(verb, "leases", "shop", kube::Error::Api(status.boxed()));
             let kind = match error {
                 StoreError::Conflict => "Conflict",
                 StoreError::Refused(_) => "Refused",

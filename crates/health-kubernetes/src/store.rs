@@ -13,7 +13,7 @@ use kube::api::{
 use kube::{Client, ResourceExt};
 use ring::rand::{SystemRandom, generate};
 
-use crate::error::Access;
+use crate::error::explain;
 use crate::object;
 
 /// The annotation that identifies the latest write of an object.
@@ -71,12 +71,7 @@ impl KubernetesStore {
     }
 
     fn explain(&self, verb: &str, key: &str, error: kube::Error) -> StoreError {
-        let access = Access {
-            verb,
-            resource: &object::resource(key).plural,
-            namespace: &self.namespace,
-        };
-        access.explain(error)
+        explain(verb, &object::resource(key).plural, &self.namespace, error)
     }
 
     async fn read(&self, key: &str) -> Result<Option<DynamicObject>, StoreError> {
