@@ -22,10 +22,6 @@ mod leaks;
 mod limits;
 mod memory;
 mod metrics;
-#[cfg(feature = "openraft")]
-mod monitored;
-#[cfg(feature = "openraft")]
-mod openraft;
 mod polling;
 mod prediction;
 mod recording;

@@ -15,6 +15,7 @@ mod examples;
 mod graceful;
 mod lag_replay;
 mod node;
+mod openraft;
 mod operations;
 mod page;
 mod process;

@@ -1,6 +1,8 @@
 //! A real cluster of three nodes in this process, with the store that `openraft` has for tests.
 //! Followers and leaders are cut off, and the leader changes.
 
+mod monitored;
+
 use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -20,7 +22,7 @@ use openraft::storage::Adaptor;
 use openraft::{Config, Raft, RaftNetwork, RaftNetworkFactory};
 use openraft_memstore::{ClientRequest, IntoMemClientRequest, MemStore, TypeConfig};
 
-use crate::monitored::{MonitoredFollower, has, is_normal};
+use monitored::{MonitoredFollower, has, is_normal};
 
 type RaftNode = Raft<TypeConfig>;
 type NetworkError<E> = RPCError<u64, (), RaftError<u64, E>>;
