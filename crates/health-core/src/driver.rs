@@ -5,7 +5,7 @@ pub(crate) mod stall;
 pub(crate) mod tasks;
 
 use std::sync::atomic::{AtomicBool, AtomicU32};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use arc_swap::{ArcSwap, Guard};
 use tokio::sync::{Notify, broadcast, watch};
@@ -20,6 +20,7 @@ use crate::model::moment::{Moment, Now};
 use crate::model::report::{Identity, Report};
 use crate::sanitize::redact::Redaction;
 use crate::startup_gate::StartupGate;
+use crate::sync::lock;
 use crate::verdict::Verdicts;
 
 /// How many events are kept for a slow subscriber.
@@ -86,19 +87,19 @@ impl Shared {
     /// Publishing happens under the lock, so that it happens in order; the log
     /// is written after it, because a `tracing` subscriber may block.
     pub(crate) fn update<R>(&self, step: impl FnOnce(&mut Engine, Now) -> R) -> R {
-        let (result, pending) = self.step(&mut self.lock(), step);
+        let (result, pending) = self.step(&mut lock(&self.state), step);
         pending.write();
         result
     }
 
     /// Like [`update`](Self::update), for a caller that must not wait for the log.
     pub(crate) fn update_deferring_logs(&self, step: impl FnOnce(&mut Engine, Now)) -> PendingLogs {
-        self.step(&mut self.lock(), step).1
+        self.step(&mut lock(&self.state), step).1
     }
 
     /// Reads the engine. The sweeper writes the log lines, because a reader must not wait for the log.
     pub(crate) fn read<R>(&self, read: impl FnOnce(&mut Engine, Now) -> R) -> R {
-        let mut locked = self.lock();
+        let mut locked = lock(&self.state);
         let (result, pending) = self.step(&mut locked, read);
         if !pending.0.is_empty() {
             locked.unwritten = pending.0;
@@ -119,7 +120,7 @@ impl Shared {
 
     /// Carries out what is due, and returns when something is due next.
     pub(crate) fn sweep(&self) -> Moment {
-        let mut locked = self.lock();
+        let mut locked = lock(&self.state);
         // The sweeper calls this, so it need not be woken.
         locked.sweeps_at = Moment(0);
         let (next, pending) = self.step(&mut locked, |engine, _| engine.next_due());
@@ -127,10 +128,6 @@ impl Shared {
         drop(locked);
         pending.write();
         next
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn step<R>(
@@ -191,7 +188,7 @@ impl Shared {
 
     /// The events from now on, and the number of the last one before them.
     pub(crate) fn subscribe(&self) -> (broadcast::Receiver<Arc<Event>>, u64) {
-        let locked = self.lock();
+        let locked = lock(&self.state);
         (self.events.subscribe(), locked.engine.last_event())
     }
 }

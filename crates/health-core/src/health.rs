@@ -5,7 +5,7 @@ pub(crate) mod extensions;
 pub(crate) mod maintenance;
 pub(crate) mod subscription;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -25,6 +25,7 @@ use crate::model::spec::Spec;
 use crate::model::state::CheckState;
 use crate::model::status::{Lifecycle, Probe};
 use crate::reporter::{Reporter, ReporterSpec};
+use crate::sync::lock;
 use crate::verdict::Verdict;
 
 /// How long `stop` waits for the extensions, and for tasks that do not end when they are aborted.
@@ -99,10 +100,7 @@ impl Health {
 
     /// Locked while a check is registered or removed, so that the engine and the tasks agree.
     pub(crate) fn tasks(&self) -> MutexGuard<'_, Tasks> {
-        self.inner
-            .tasks
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner.tasks)
     }
 
     /// Refuses a budget that no cluster would apply.

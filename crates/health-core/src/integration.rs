@@ -45,6 +45,7 @@ pub use crate::sanitize::redact::{MASK, Redaction};
 pub use crate::sanitize::truncate::truncate;
 pub use crate::sanitize::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, error_chain};
 pub use crate::startup_gate::StartupGate;
+pub use crate::sync::lock;
 pub use crate::validate::validate_name;
 
 /// Like [`Health::begin_shutdown`], but liveness fails after `deadline`, so that an orchestrator ends a shutdown that

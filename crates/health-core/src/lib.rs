@@ -71,6 +71,7 @@ pub mod model;
 mod reporter;
 mod sanitize;
 mod startup_gate;
+mod sync;
 mod validate;
 mod verdict;
 

@@ -25,11 +25,12 @@
 //! ```
 
 use std::future::ready;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use crate::check::closure::check_fn;
 use crate::check::registration::Registration;
 use crate::model::outcome::Outcome;
+use crate::sync::lock;
 
 /// A handle that sets the outcome of a check made by [`manual`]. Clones control the same check.
 #[derive(Clone, Debug)]
@@ -42,20 +43,13 @@ pub struct Manual(Arc<Mutex<Outcome>>);
 pub fn manual(name: impl Into<String>, outcome: impl Into<Outcome>) -> (Registration, Manual) {
     let outcome = Arc::new(Mutex::new(outcome.into()));
     let handle = Manual(Arc::clone(&outcome));
-    let run = move |_| {
-        ready(
-            outcome
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clone(),
-        )
-    };
+    let run = move |_| ready(lock(&outcome).clone());
     (check_fn(name, run), handle)
 }
 
 impl Manual {
     /// Sets the outcome of all further runs.
     pub fn set(&self, outcome: impl Into<Outcome>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = outcome.into();
+        *lock(&self.0) = outcome.into();
     }
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use health_core::integration::lock;
 use tokio::sync::broadcast::Receiver;
 
 use crate::alert::Alert;
@@ -18,7 +19,7 @@ use crate::alert::level::Condition;
 use crate::error::LagError;
 use crate::measure::sample::Lag;
 use crate::monitor::follower::Follower;
-use crate::monitor::shared::{FollowerEntry, PolledSource, Shared, lock};
+use crate::monitor::shared::{FollowerEntry, PolledSource, Shared};
 use crate::monitor::statistics::Statistics;
 use crate::monitor::status::FollowerStatus;
 use crate::name::validate_name;

@@ -3,10 +3,11 @@
 //! Positions are indices of the log, and the epoch is the term. No other node is queried.
 
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use health_core::integration::lock;
 use openraft::ServerState;
 #[doc(no_inline)]
 pub use openraft::{Node, NodeId, RaftMetrics};
@@ -142,7 +143,7 @@ impl<NID: NodeId, N: Node> LagSource for OpenraftLeader<NID, N> {
 
     async fn poll(&self) -> Result<Readings, SourceError> {
         let now = clock::instant();
-        let mut observed = self.metrics.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut observed = lock(&self.metrics);
         let Ok(changed) = observed.metrics.has_changed() else {
             return Err(SourceError::new("the raft node was dropped"));
         };

@@ -1,10 +1,10 @@
 //! The state of a shutdown that has begun. The running plan updates it; the report, the metrics,
 //! systemd and the watchdog read it.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use health_core::integration::Redaction;
+use health_core::integration::{Redaction, lock};
 
 use crate::clock;
 use crate::report::{Reason, ShutdownReport, StepReport};
@@ -48,25 +48,21 @@ impl ShutdownProgress {
         clock::instant().saturating_duration_since(self.began)
     }
 
-    fn lock(&self) -> MutexGuard<'_, ShutdownReport> {
-        self.report.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The report as of now.
     pub(crate) fn report(&self) -> ShutdownReport {
-        self.lock().as_of(self.elapsed())
+        lock(&self.report).as_of(self.elapsed())
     }
 
     /// The name and the time of the slowest step that has ended.
     pub(crate) fn slowest_step(&self) -> Option<(String, Duration)> {
-        let report = self.lock();
+        let report = lock(&self.report);
         let step = report.steps.iter().max_by_key(|step| step.elapsed)?;
         Some((step.name.clone(), step.elapsed?))
     }
 
     /// Changes the report. The closure also gets the time since the beginning.
     pub(crate) fn update(&self, change: impl FnOnce(&mut ShutdownReport, Duration)) {
-        change(&mut self.lock(), self.elapsed());
+        change(&mut lock(&self.report), self.elapsed());
     }
 
     /// Changes the report of a step, and returns the closure's result.
@@ -76,9 +72,7 @@ impl ShutdownProgress {
         change: impl FnOnce(&mut StepReport, Duration) -> T,
     ) -> Option<T> {
         let elapsed = self.elapsed();
-        self.lock()
-            .steps
-            .get_mut(step)
-            .map(|step| change(step, elapsed))
+        let mut report = lock(&self.report);
+        Some(change(report.steps.get_mut(step)?, elapsed))
     }
 }

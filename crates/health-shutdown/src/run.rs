@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use health_core::integration::{catch_panic, error_chain, extension_drains};
+use health_core::integration::{catch_panic, error_chain, extension_drains, lock};
 use health_core::model::Phase;
 use tokio::runtime::Handle;
 use tokio::time::{sleep_until, timeout, timeout_at};
@@ -28,7 +28,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// See [`Shutdown::run`](crate::Shutdown::run).
 pub(crate) async fn run(shutdown: &Arc<Inner>) -> ShutdownReport {
-    *shutdown.runtime() = Handle::try_current().ok();
+    *lock(&shutdown.runtime) = Handle::try_current().ok();
     start(shutdown);
     let progress = shutdown.begun.wait().await;
     let run = || async {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use health_core::ReporterSpec;
-use health_core::integration::{TaskOutput, catch_panic, error_chain, startup_gate};
+use health_core::integration::{TaskOutput, catch_panic, error_chain, lock, startup_gate};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -29,7 +29,7 @@ pub(crate) fn spawn(
     let line = format!("waiting for the startup task `{name}`");
     shutdown.log.write(move || tracing::info!("{line}"));
     let succeeded = CancellationToken::new();
-    let previous = shutdown.startup().replace(succeeded.clone());
+    let previous = lock(&shutdown.startup).replace(succeeded.clone());
     let work = catch_panic(|| async {
         if let Some(previous) = previous {
             previous.cancelled_owned().await;

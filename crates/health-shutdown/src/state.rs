@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::mem;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use health_core::integration::{begin_shutdown_deferring_logs, fail_deferring_logs, redaction};
+use health_core::integration::{
+    begin_shutdown_deferring_logs, fail_deferring_logs, lock, redaction,
+};
 use health_core::model::{Lifecycle, Phase, ReadinessOverride};
 use health_core::{Health, Probe, Reporter};
 use tokio::runtime::Handle;
@@ -78,15 +80,7 @@ pub(crate) struct CriticalCounters {
 
 impl Inner {
     pub(crate) fn plan(&self) -> MutexGuard<'_, Plan> {
-        self.plan.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn startup(&self) -> MutexGuard<'_, Option<CancellationToken>> {
-        self.startup.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn runtime(&self) -> MutexGuard<'_, Option<Handle>> {
-        self.runtime.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.plan)
     }
 
     /// Whether the steps are running or can still run: `Shutdown::run` has not returned, and its runtime exists.
@@ -94,7 +88,7 @@ impl Inner {
         // A handle in a reference cycle outlives its runtime. A runtime that was dropped cancels a new task at once.
         let is_dropped =
             |runtime: &Handle| matches!(runtime.spawn(async {}).now_or_never(), Some(Err(_)));
-        !self.ended.initialized() && !self.runtime().as_ref().is_some_and(is_dropped)
+        !self.ended.initialized() && !lock(&self.runtime).as_ref().is_some_and(is_dropped)
     }
 
     /// The report so far; `None` before a shutdown begins.
@@ -207,11 +201,9 @@ impl Inner {
 
     /// How long the service keeps serving after readiness has failed.
     fn drain_delay_after(&self, reason: &Reason) -> Duration {
+        let is_pending = |succeeded: &CancellationToken| !succeeded.is_cancelled();
         let is_starting = matches!(reason, Reason::Startup(_))
-            || self
-                .startup()
-                .as_ref()
-                .is_some_and(|succeeded| !succeeded.is_cancelled());
+            || lock(&self.startup).as_ref().is_some_and(is_pending);
         // No load balancer sends requests to a node that was never ready.
         let was_never_ready = is_starting && self.health.lifecycle() == Lifecycle::Starting;
         // SIGINT comes from a terminal, or from a platform that sends SIGKILL a few seconds later.

@@ -9,10 +9,11 @@ use std::os::linux::net::SocketAddrExt;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 use std::{env, io, process};
 
+use health_core::integration::lock;
 use health_core::model::Phase;
 use health_core::{Health, Probe};
 
@@ -68,7 +69,7 @@ impl SystemdNotifier {
         deadline: Duration,
         is_alive: bool,
     ) -> io::Result<()> {
-        let mut sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sent = lock(&self.sent);
         // Read under the lock, so that `READY=1` never follows `STOPPING=1`.
         let state = ServiceState::current(health, report(), deadline);
         let mut message = state.changes(&sent);

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -17,6 +17,7 @@ use super::recovery::RequestStats;
 use super::section::Section;
 use crate::isolation::{catch, catch_panic};
 use crate::model::phase::Phase;
+use crate::sync::lock;
 
 /// Adds metrics, JSON, commands or a section of the page to a node. Attach it with
 /// [`Health::attach`](crate::Health::attach), and implement the methods that you need.
@@ -107,7 +108,7 @@ pub(crate) struct Extensions(Mutex<ByName>);
 
 impl Extensions {
     pub(crate) fn lock(&self) -> MutexGuard<'_, ByName> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// A copy of the list, so that no extension is called under the lock.

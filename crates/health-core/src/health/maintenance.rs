@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -19,6 +19,7 @@ use crate::health::{Health, WeakHealth};
 use crate::model::readiness::ReadinessOverride;
 use crate::model::status::Probe;
 use crate::sanitize::{MAX_MESSAGE, sanitize_line};
+use crate::sync::lock;
 
 /// How often the maintenance file is read.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -132,11 +133,7 @@ impl MaintenanceRequest {
     /// The maintenance should end, but the application or the maintenance file keeps the node in it.
     pub fn apply(&self, health: &Health) -> Result<Value, CommandError> {
         let (sender, cancelled) = oneshot::channel();
-        let mut timer = health
-            .inner
-            .maintenance_timer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut timer = lock(&health.inner.maintenance_timer);
         *timer = Some(sender);
         set(
             health.shared(),
@@ -172,7 +169,7 @@ async fn expire(health: WeakHealth, duration: Duration, mut cancelled: oneshot::
     let Some(health) = health.upgrade() else {
         return;
     };
-    let timer = health.inner.maintenance_timer.lock();
+    let timer = lock(&health.inner.maintenance_timer);
     if cancelled.try_recv() == Err(TryRecvError::Empty) {
         set(health.shared(), MaintenanceSource::Operator, None);
         drop(timer);

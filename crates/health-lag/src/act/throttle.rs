@@ -7,6 +7,7 @@ use std::mem;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use health_core::integration::lock;
 use health_core::model::Lifecycle;
 
 use self::window::{Progress, Window};
@@ -15,7 +16,6 @@ use crate::act::wait::{WaitError, wait_until};
 use crate::measure::source::PollState;
 use crate::monitor::LagMonitor;
 use crate::monitor::follower::Snapshot;
-use crate::monitor::shared::lock;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
 const SLOWEST_POLL: Duration = Duration::from_millis(100);

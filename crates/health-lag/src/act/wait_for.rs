@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use health_core::integration::lock;
 use health_core::model::Lifecycle;
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,6 @@ use crate::act::wait::{FASTEST_POLL, WaitError, wait_until};
 use crate::alert::level::Condition;
 use crate::measure::sample::Evidence;
 use crate::monitor::follower::{Follower, Snapshot};
-use crate::monitor::shared::lock;
 use crate::monitor::status::FollowerStatus;
 
 /// A follower may have a hiccup for this long before calls stop waiting for it.

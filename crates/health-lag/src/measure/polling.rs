@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use health_core::integration::catch_panic;
+use health_core::integration::{catch_panic, lock};
 use health_core::model::Lifecycle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -20,7 +20,7 @@ use crate::config::PollConfig;
 use crate::error::LagError;
 use crate::measure::source::{LagSource, PollState, Readings, SourceError};
 use crate::monitor::LagMonitor;
-use crate::monitor::shared::{PolledSource, lock};
+use crate::monitor::shared::PolledSource;
 use crate::monitor::tracker::PollTiming;
 use crate::node::logging::FailureLog;
 

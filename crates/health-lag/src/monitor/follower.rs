@@ -4,11 +4,13 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use health_core::integration::lock;
+
 use crate::error::LagError;
 use crate::measure::position::{Leader, Started};
 use crate::measure::sample::Sample;
 use crate::measure::source::{SourceError, short_message};
-use crate::monitor::shared::{FollowerEntry, RegisteredState, Shared, lock};
+use crate::monitor::shared::{FollowerEntry, RegisteredState, Shared};
 use crate::monitor::status::FollowerStatus;
 use crate::monitor::tracker::{FollowerTracker, LastSample, Measurement, PollTiming};
 use crate::predict::forecast::Forecast;

@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use health_core::Health;
-use health_core::integration::{Redaction, WeakHealth, redaction};
+use health_core::integration::{Redaction, WeakHealth, lock, redaction};
 use tokio::sync::{Notify, watch};
 
 use crate::alert::list::AlertList;
@@ -22,11 +22,6 @@ use crate::monitor::status::FollowerStatus;
 use crate::monitor::tracker::{Changes, FollowerTracker};
 use crate::options::LagOptions;
 use crate::policy::LagPolicy;
-
-/// Locks a mutex. Poisoning is ignored: a panic cannot leave this data half changed.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// What all handles of a monitor share.
 #[derive(Debug)]

@@ -9,10 +9,11 @@ mod windows;
 
 use std::fmt;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::{self, Builder};
 use std::time::{Duration, Instant};
 
+use health_core::integration::lock;
 #[cfg(unix)]
 use unix::install_handlers;
 #[cfg(windows)]
@@ -171,14 +172,10 @@ struct Listener {
     shutdown: Weak<Inner>,
 }
 
-fn listeners() -> MutexGuard<'static, Vec<Listener>> {
-    LISTENERS.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Passes the signals of the process to `shutdown`.
 pub(crate) fn listen(signals: Signals, shutdown: &Arc<Inner>) -> io::Result<()> {
     // Locked first, so that a pending signal finds this listener.
-    let mut listeners = listeners();
+    let mut listeners = lock(&LISTENERS);
     install_handlers(&signals)?;
     // A shutdown that has ended after a signal would take the next Ctrl-C for a second one.
     let is_released = |listener: &mut Listener| {
@@ -204,7 +201,7 @@ pub(crate) fn listen(signals: Signals, shutdown: &Arc<Inner>) -> io::Result<()> 
 fn dispatch(signal: Signal) {
     let now = clock::real_instant();
     let mut is_handled = false;
-    for listener in listeners()
+    for listener in lock(&LISTENERS)
         .iter_mut()
         .filter(|listener| listener.is_listening())
     {

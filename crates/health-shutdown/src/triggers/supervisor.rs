@@ -10,7 +10,7 @@ use std::thread::{self, Builder};
 use std::time::Duration;
 
 use health_core::integration::{
-    HangDetector, TaskOutput, Worker, WorkerControl, catch_panic, error_chain, runtime_stall,
+    HangDetector, TaskOutput, Worker, WorkerControl, catch_panic, error_chain, lock, runtime_stall,
     watch_runtime,
 };
 use health_core::model::Phase;
@@ -82,7 +82,7 @@ where
             .worker(Some(shutdown.announced.subscribe()))
     };
     let work = work(worker());
-    let (startup, mut worker) = (shutdown.startup().clone(), worker());
+    let (startup, mut worker) = (lock(&shutdown.startup).clone(), worker());
     let work = async move {
         if let Some(startup) = startup
             && !startup.is_cancelled()

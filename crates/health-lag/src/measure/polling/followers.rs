@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::{Arc, Mutex};
 
+use health_core::integration::lock;
+
 use super::headcount::Headcount;
 use crate::alert::level::{Level, MISSED_INTERVALS};
 use crate::alert::state::AlertState;
@@ -15,7 +17,6 @@ use crate::measure::sample::Sample;
 use crate::measure::source::{Expected, FollowerReading, PollState, Readings, SourceError};
 use crate::monitor::LagMonitor;
 use crate::monitor::follower::Follower;
-use crate::monitor::shared::lock;
 use crate::monitor::tracker::PollTiming;
 use crate::name::valid_name;
 use crate::node::logging::unmonitored;
