@@ -9,7 +9,6 @@ mod worker;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use std::thread;
 use std::time::Duration;
 
 use tracing::{Dispatch, dispatcher};
@@ -45,7 +44,7 @@ pub use crate::sanitize::redact::{MASK, Redaction};
 pub use crate::sanitize::truncate::truncate;
 pub use crate::sanitize::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, error_chain};
 pub use crate::startup_gate::StartupGate;
-pub use crate::sync::lock;
+pub use crate::sync::{lock, spawn_thread};
 pub use crate::validate::validate_name;
 
 /// Like [`Health::begin_shutdown`], but liveness fails after `deadline`, so that an orchestrator ends a shutdown that
@@ -145,8 +144,6 @@ pub fn warn_if_unstarted(health: &Health) {
                 "no check runs and the node is not ready until `Health::start` is called"
             );
         };
-        let _ = thread::Builder::new()
-            .name("health-log".to_owned())
-            .spawn(warn);
+        let _ = spawn_thread("health-log", warn);
     }
 }

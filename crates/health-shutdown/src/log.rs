@@ -4,11 +4,10 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, SyncSender};
 use std::sync::{Arc, OnceLock};
-use std::thread::Builder;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use health_core::integration::catch_panic;
+use health_core::integration::{catch_panic, spawn_thread};
 use tracing::dispatcher::{self, Dispatch};
 
 /// How many lines can wait. Further lines are dropped and counted.
@@ -62,6 +61,6 @@ fn start(dropped: Arc<AtomicU64>) -> Option<SyncSender<Line>> {
             catch_panic(|| async { dispatcher::with_default(&subscriber, write) }).now_or_never();
         }
     };
-    let thread = Builder::new().name("shutdown-log".to_owned()).spawn(write);
-    thread.is_ok().then_some(sender)
+    spawn_thread("shutdown-log", write).ok()?;
+    Some(sender)
 }

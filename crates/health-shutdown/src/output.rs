@@ -5,10 +5,9 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex};
-use std::thread::Builder;
 use std::time::Duration;
 
-use health_core::integration::truncate;
+use health_core::integration::{spawn_thread, truncate};
 
 use crate::progress::ShutdownProgress;
 
@@ -79,9 +78,8 @@ fn write_all(writers: impl IntoIterator<Item = Option<Writer>>) {
     let (writing, written) = mpsc::channel::<()>();
     for write in writers.into_iter().flatten() {
         let writing = writing.clone();
-        let thread = Builder::new().name("shutdown-output".to_owned());
         // After an error there is no output, but the process still exits.
-        let _ = thread.spawn(move || {
+        let _ = spawn_thread("shutdown-output", move || {
             let _ = write();
             drop(writing);
         });

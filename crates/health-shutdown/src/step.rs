@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use health_core::BoxError;
-use health_core::integration::{TaskOutput, truncate};
+use health_core::integration::{TaskOutput, spawn_thread, truncate};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
@@ -129,9 +129,7 @@ impl Step {
         Self::new(name, |cx| async {
             let (send, result) = tokio::sync::oneshot::channel();
             let run = || send.send(catch_unwind(AssertUnwindSafe(|| run(cx).into_result())));
-            std::thread::Builder::new()
-                .name("shutdown-step".to_owned())
-                .spawn(run)?;
+            spawn_thread("shutdown-step", || drop(run()))?;
             result.await?.unwrap_or_else(|panic| resume_unwind(panic))
         })
     }

@@ -10,8 +10,10 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::thread::{self, Builder};
+use std::thread;
 use std::time::{Duration, Instant};
+
+use health_core::integration::spawn_thread;
 
 use crate::clock;
 
@@ -52,9 +54,7 @@ impl Watchdog {
                 exit((shutdown.explain)());
             }
         };
-        Builder::new()
-            .name("shutdown-watchdog".to_owned())
-            .spawn(watch)?;
+        spawn_thread("shutdown-watchdog", watch)?;
         Ok(Self(sender))
     }
 

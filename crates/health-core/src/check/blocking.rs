@@ -14,6 +14,7 @@ use crate::check::{Check, CheckContext};
 use crate::clock;
 use crate::isolation::catch;
 use crate::model::outcome::{IntoOutcome, Outcome};
+use crate::sync::spawn_thread;
 
 /// Creates a check from a closure that may block its thread, such as one that reads a file or calls a synchronous
 /// client.
@@ -62,8 +63,7 @@ impl Check for Blocking {
             let outcome = catch(|| call(&context)).unwrap_or_else(|text| Outcome::panicked(&text));
             let _ = sender.send(outcome);
         };
-        let thread = std::thread::Builder::new().name("health-blocking".into());
-        if let Err(error) = thread.spawn(run) {
+        if let Err(error) = spawn_thread("health-blocking", run) {
             return Outcome::unhealthy("cannot start a thread for the check").with_error(error);
         }
         let (started, result) = running.insert((clock::instant(), result));

@@ -12,6 +12,7 @@ use crate::driver::Shared;
 use crate::health::Health;
 use crate::log::PendingLogs;
 use crate::model::status::Lifecycle;
+use crate::sync::spawn_thread;
 
 const TICK: Duration = Duration::from_secs(1);
 /// How many changes may wait for a blocked log. Later ones are not logged.
@@ -37,18 +38,12 @@ pub fn watch_runtime(health: &Health, runtime: Handle) -> io::Result<()> {
     }
     // The log may block for the same reason as the application.
     let (logs, pending) = sync_channel(MAX_PENDING_LOGS);
-    thread::Builder::new()
-        .name("health-stall-log".to_owned())
-        .spawn(move || pending.into_iter().for_each(PendingLogs::write))?;
+    let write = move || pending.into_iter().for_each(PendingLogs::write);
+    spawn_thread("health-stall-log", write)?;
     let shared = Arc::downgrade(shared);
-    thread::Builder::new()
-        .name("health-stall".to_owned())
-        .spawn(move || {
-            watch(&shared, &runtime, &ticks, |lines| {
-                drop(logs.try_send(lines));
-            });
-        })?;
-    Ok(())
+    let log = move |lines| drop(logs.try_send(lines));
+    let watch = move || watch(&shared, &runtime, &ticks, log);
+    spawn_thread("health-stall", watch)
 }
 
 /// How long the [watched](watch_runtime) runtime has not responded, in whole seconds. Zero if none is watched.

@@ -3,9 +3,8 @@
 use std::panic::{PanicHookInfo, set_hook, take_hook};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
-use std::thread::Builder;
 
-use health_core::integration::{is_isolated, panic_text};
+use health_core::integration::{is_isolated, panic_text, spawn_thread};
 
 use crate::report::Reason;
 use crate::state::Inner;
@@ -34,12 +33,11 @@ pub(crate) fn install_hook(shutdown: &Arc<Inner>) {
 /// Tasks that a panicking runtime thread wakes would wait for the previous hook, which may block if stderr
 /// is not read. The thread that receives signals must be free for the next signal.
 pub(crate) fn begin_on_thread(shutdown: &Arc<Inner>, reason: Reason) {
-    let thread = Builder::new().name("shutdown-begin".to_owned());
     let begin = {
         let (shutdown, reason) = (Arc::clone(shutdown), reason.clone());
         move || shutdown.begin(reason)
     };
-    if thread.spawn(begin).is_err() {
+    if spawn_thread("shutdown-begin", begin).is_err() {
         shutdown.begin(reason);
     }
 }

@@ -10,10 +10,10 @@ mod windows;
 use std::fmt;
 use std::io;
 use std::sync::{Arc, Mutex, Weak};
-use std::thread::{self, Builder};
+use std::thread;
 use std::time::{Duration, Instant};
 
-use health_core::integration::lock;
+use health_core::integration::{lock, spawn_thread};
 #[cfg(unix)]
 use unix::install_handlers;
 #[cfg(windows)]
@@ -237,11 +237,7 @@ impl Listener {
             SignalAction::Ignore => {}
             SignalAction::Force => force_exit(signal, "the rest of the shutdown is skipped"),
             // The closure may block or panic, so it has a dedicated thread.
-            SignalAction::Reload(reload) => {
-                let _ = Builder::new()
-                    .name("reload".to_owned())
-                    .spawn(move || reload());
-            }
+            SignalAction::Reload(reload) => _ = spawn_thread("reload", move || reload()),
         }
     }
 
@@ -259,9 +255,7 @@ impl Listener {
                 "shutting down: waiting for {what}; a second Ctrl-C exits at once"
             ));
         };
-        let _ = Builder::new()
-            .name("shutdown-notice".to_owned())
-            .spawn(explain);
+        let _ = spawn_thread("shutdown-notice", explain);
     }
 }
 

@@ -6,12 +6,12 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
-use std::thread::{self, Builder};
+use std::thread;
 use std::time::Duration;
 
 use health_core::integration::{
     HangDetector, TaskOutput, Worker, WorkerControl, catch_panic, error_chain, lock, runtime_stall,
-    watch_runtime,
+    spawn_thread, watch_runtime,
 };
 use health_core::model::Phase;
 use health_core::{Reporter, ReporterSpec};
@@ -98,8 +98,7 @@ where
         let (supervisor, task) = (Arc::clone(&supervisor), running.clone());
         move || supervisor.watch(&task)
     };
-    let thread = Builder::new().name("worker-watchdog".to_owned());
-    thread.spawn(watch).map_err(Error::Watchdog)?;
+    spawn_thread("worker-watchdog", watch).map_err(Error::Watchdog)?;
     let supervision = runtime.spawn(Arc::clone(&supervisor).supervise(task, reporter));
     let supervision = AbortOnDropHandle::new(supervision);
 

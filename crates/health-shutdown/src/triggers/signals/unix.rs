@@ -2,8 +2,8 @@
 
 use std::io;
 use std::sync::OnceLock;
-use std::thread::Builder;
 
+use health_core::integration::spawn_thread;
 use nix::sys::signal::{self, SigSet};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use signal_hook::iterator::{self, Handle};
@@ -46,9 +46,7 @@ pub(super) fn install_handlers(signals: &Signals) -> io::Result<()> {
             });
         }
     };
-    Builder::new()
-        .name("shutdown-signals".to_owned())
-        .spawn(receive)?;
+    spawn_thread("shutdown-signals", receive)?;
     let _ = RECEIVER.set(receiver);
     Ok(())
 }

@@ -3,8 +3,8 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::Builder;
 
+use health_core::integration::spawn_thread;
 use tokio::signal::windows;
 
 use super::{Signal, Signals, dispatch};
@@ -33,9 +33,7 @@ pub(super) fn install_handlers(_signals: &Signals) -> io::Result<()> {
             dispatch(signal);
         }
     };
-    Builder::new()
-        .name("shutdown-signals".to_owned())
-        .spawn(move || runtime.block_on(receive))?;
+    spawn_thread("shutdown-signals", move || runtime.block_on(receive))?;
     IS_INSTALLED.store(true, Ordering::Relaxed);
     Ok(())
 }
