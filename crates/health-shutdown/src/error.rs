@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use health_core::integration::{TaskOutput, error_chain};
 use health_core::model::Phase;
 
 /// An error from installing a shutdown, or from adding a step, server or worker to it.
@@ -74,3 +75,9 @@ pub enum Error {
 }
 
 health_core::integration::debug_as_sentence!(Error);
+
+/// The result of a task, with its error as text. Displaying an error runs user code, so call this where panics are
+/// caught.
+pub(crate) fn task_result<E>(output: impl TaskOutput<E>) -> Result<(), String> {
+    output.into_result().map_err(|error| error_chain(&*error))
+}

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use health_core::integration::{catch_panic, error_chain, extension_drains, lock};
+use health_core::integration::{catch_panic, extension_drains, lock};
 use health_core::model::Phase;
 use tokio::runtime::Handle;
 use tokio::time::{sleep_until, timeout, timeout_at};
@@ -14,6 +14,7 @@ use tracing::Dispatch;
 use tracing::instrument::WithSubscriber;
 
 use crate::clock;
+use crate::error::task_result;
 use crate::log::BackgroundLog;
 use crate::plan::{StepLimits, TimeLeft, reserve};
 use crate::progress::{ShutdownProgress, StepId};
@@ -167,8 +168,7 @@ async fn run_step(
     };
     let mut task = AbortOnDropHandle::new(tokio::spawn(async {
         // An error may block or panic when it is displayed.
-        let run = || async { (step.run)(cx).await.map_err(|error| error_chain(&*error)) };
-        match catch_panic(run).await {
+        match catch_panic(|| async { task_result((step.run)(cx).await) }).await {
             Ok(Ok(())) => (StepResult::Done, None),
             Ok(Err(error)) => (StepResult::Failed, Some(error)),
             Err(panic) => (StepResult::Panicked, Some(panic)),

@@ -5,12 +5,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use health_core::integration::{TaskOutput, catch_panic, error_chain};
+use health_core::integration::{TaskOutput, catch_panic};
 use health_core::model::Phase;
 use tokio::runtime::Handle;
 use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOwned};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::error::task_result;
 use crate::report::Reason;
 use crate::state::Inner;
 use crate::step::Step;
@@ -60,13 +61,7 @@ pub(crate) fn spawn<S, E>(
     }
     let (handle, subject) = (Arc::downgrade(shutdown), format!("server `{name}`"));
     let task = AbortOnDropHandle::new(runtime.spawn(async move {
-        let serve = || async {
-            server
-                .await
-                .into_result()
-                .map_err(|error| error_chain(&*error))
-        };
-        let result = catch_panic(serve).await;
+        let result = catch_panic(|| async { task_result(server.await) }).await;
         let is_serving = |shutdown: &Arc<Inner>| !shutdown.intake_closed.is_cancelled();
         let Some(shutdown) = handle.upgrade().filter(is_serving) else {
             return result;

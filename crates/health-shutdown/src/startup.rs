@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use health_core::ReporterSpec;
-use health_core::integration::{TaskOutput, catch_panic, error_chain, lock, startup_gate};
+use health_core::integration::{TaskOutput, catch_panic, lock, startup_gate};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use crate::error::Error;
+use crate::error::{Error, task_result};
 use crate::report::Reason;
 use crate::state::Inner;
 
@@ -34,9 +34,7 @@ pub(crate) fn spawn(
         if let Some(previous) = previous {
             previous.cancelled_owned().await;
         }
-        work.await
-            .into_result()
-            .map_err(|error| error_chain(&*error))
+        task_result(work.await)
     });
     let (mut announced, handle) = (shutdown.announced.subscribe(), Arc::downgrade(shutdown));
     runtime.spawn(async move {

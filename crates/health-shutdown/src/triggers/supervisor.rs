@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use health_core::integration::{
-    HangDetector, TaskOutput, Worker, WorkerControl, catch_panic, error_chain, lock, runtime_stall,
+    HangDetector, TaskOutput, Worker, WorkerControl, catch_panic, lock, runtime_stall,
     spawn_thread, watch_runtime,
 };
 use health_core::model::Phase;
@@ -21,7 +21,7 @@ use tokio::task::AbortHandle;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::critical::await_permission;
-use crate::error::Error;
+use crate::error::{Error, task_result};
 use crate::report::Reason;
 use crate::state::{Inner, Workers};
 use crate::step::Step;
@@ -90,7 +90,7 @@ where
         {
             return Ok(());
         }
-        work.await.into_result()
+        task_result(work.await)
     };
     let task = AbortOnDropHandle::new(runtime.spawn(Arc::clone(&supervisor).run(work)));
     let running = task.abort_handle();
@@ -116,13 +116,8 @@ where
 
 impl Supervisor {
     /// The worker's task.
-    async fn run(self: Arc<Self>, work: impl Future<Output: TaskOutput>) {
-        let work = || async {
-            work.await
-                .into_result()
-                .map_err(|error| error_chain(&*error))
-        };
-        let mut work = pin!(catch_panic(work));
+    async fn run(self: Arc<Self>, work: impl Future<Output = Result<(), String>>) {
+        let mut work = pin!(catch_panic(|| work));
         let ended = poll_fn(|cx| {
             self.is_polled.store(true, Ordering::Relaxed);
             self.all.polled.fetch_add(1, Ordering::Relaxed);
