@@ -213,11 +213,8 @@ impl StepReport {
             return false;
         };
         let is_named = self.task.is_some() && text.contains(&format!("`{}`", self.name));
-        is_named
-            && self
-                .error
-                .as_ref()
-                .is_some_and(|error| text.ends_with(error))
+        let error = self.error.as_ref();
+        is_named && error.is_some_and(|error| text.ends_with(error))
     }
 
     fn is_running(&self) -> bool {

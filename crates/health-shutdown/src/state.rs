@@ -172,15 +172,10 @@ impl Inner {
     /// Shows the failure of a worker or startup task in its check. If that failure is the `reason` of the shutdown,
     /// the log has it already.
     pub(crate) fn report_failure(&self, reporter: &Reporter, message: String, reason: Reason) {
-        let (lines, reason) = (
-            fail_deferring_logs(reporter, message),
-            reason.redact(&self.health),
-        );
-        if self
-            .begun
-            .get()
-            .is_none_or(|progress| progress.reason != reason)
-        {
+        let lines = fail_deferring_logs(reporter, message);
+        let reason = reason.redact(&self.health);
+        let begun = self.begun.get();
+        if begun.is_none_or(|progress| progress.reason != reason) {
             self.log.write(|| lines.write());
         }
     }

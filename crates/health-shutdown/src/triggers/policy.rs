@@ -158,13 +158,10 @@ impl CriticalPolicy {
     }
 
     pub(super) fn covers(&self, check: &CheckState) -> bool {
-        check.spec().impact() == Impact::Critical
-            && check.spec().allows_restart()
-            && self
-                .only
-                .as_ref()
-                .is_none_or(|only| only.contains(check.name()))
-            && !self.except.contains(check.name())
+        let (spec, name) = (check.spec(), check.name());
+        let is_included = self.only.as_ref().is_none_or(|only| only.contains(name));
+        let is_excluded = self.except.contains(name);
+        spec.impact() == Impact::Critical && spec.allows_restart() && is_included && !is_excluded
     }
 
     /// The guards to ask now. A cluster's guard reserves a restart, so the guards of extensions come last.

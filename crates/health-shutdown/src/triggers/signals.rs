@@ -217,11 +217,8 @@ impl Listener {
     /// Whether the shutdown can act on a stop signal, or the process is stopping already.
     fn is_listening(&self) -> bool {
         let is_stopping = self.state.first.is_some() || watchdog::is_exiting();
-        is_stopping
-            || self
-                .shutdown
-                .upgrade()
-                .is_some_and(|inner| inner.is_active())
+        let is_active = |shutdown: Arc<Inner>| shutdown.is_active();
+        is_stopping || self.shutdown.upgrade().is_some_and(is_active)
     }
 
     fn receive(&mut self, signal: Signal, now: Instant) {
