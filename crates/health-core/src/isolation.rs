@@ -37,19 +37,16 @@ pub async fn catch_panic<F: Future>(make: impl FnOnce() -> F) -> Result<F::Outpu
     })
     .await;
     // Dropping the future can panic, and so can dropping its output.
-    let dropped = catch(|| work.set(None));
-    match dropped {
-        Ok(()) => result,
-        Err(text) => {
-            let _ = catch(move || drop(result));
-            Err(text)
-        }
+    if let Err(text) = catch(|| work.set(None)) {
+        let _ = catch(move || drop(result));
+        return Err(text);
     }
+    result
 }
 
 thread_local! {
-    /// How many calls of [`catch`] are on the stack of this thread.
-    static DEPTH: Cell<u32> = const { Cell::new(0) };
+    /// Whether a call of [`catch`] is on the stack of this thread.
+    static IS_ISOLATED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Whether this thread runs code whose panics are caught, such as a check. For panic hooks.
@@ -61,36 +58,23 @@ thread_local! {
 /// ```
 pub fn is_isolated() -> bool {
     // An error means that the thread is ending, so it runs no check.
-    DEPTH.try_with(Cell::get).is_ok_and(|depth| depth > 0)
-}
-
-/// Increments `DEPTH` until it is dropped.
-struct DepthGuard;
-
-impl DepthGuard {
-    fn new() -> Self {
-        let _ = DEPTH.try_with(|depth| depth.set(depth.get() + 1));
-        Self
-    }
-}
-
-impl Drop for DepthGuard {
-    fn drop(&mut self) {
-        let _ = DEPTH.try_with(|depth| depth.set(depth.get().saturating_sub(1)));
-    }
+    IS_ISOLATED.try_with(Cell::get).unwrap_or(false)
 }
 
 /// Runs `call`; a panic in it is an error with its message.
 pub(crate) fn catch<R>(call: impl FnOnce() -> R) -> Result<R, String> {
-    let _guard = DepthGuard::new();
-    catch_unwind(AssertUnwindSafe(call)).map_err(|payload| {
+    let was_isolated = is_isolated();
+    let _ = IS_ISOLATED.try_with(|flag| flag.set(true));
+    let result = catch_unwind(AssertUnwindSafe(call)).map_err(|payload| {
         let text = panic_text(payload.as_ref());
         // Dropping the payload may panic, and so may dropping the payload of that panic.
         if let Err(again) = catch_unwind(AssertUnwindSafe(move || drop(payload))) {
             std::mem::forget(again);
         }
         text
-    })
+    });
+    let _ = IS_ISOLATED.try_with(|flag| flag.set(was_isolated));
+    result
 }
 
 /// The message of a panic, if it is text.
