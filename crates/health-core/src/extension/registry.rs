@@ -15,7 +15,7 @@ use super::guard::Guard;
 use super::metric::Metric;
 use super::recovery::RequestStats;
 use super::section::Section;
-use crate::isolation::{catch, catch_panic};
+use crate::isolation::catch_panic;
 use crate::model::phase::Phase;
 use crate::sync::lock;
 
@@ -114,13 +114,6 @@ impl Extensions {
     /// A copy of the list, so that no extension is called under the lock.
     pub(crate) fn all(&self) -> ByName {
         self.lock().clone()
-    }
-
-    /// What `read` returns for each extension, in the order of their names. One that panics is left out.
-    pub(crate) fn read<T>(&self, mut read: impl FnMut(String, &dyn Extension) -> T) -> Vec<T> {
-        let all = self.all().into_iter();
-        all.filter_map(|(name, extension)| catch(|| read(name, &*extension)).ok())
-            .collect()
     }
 
     pub(crate) async fn stop(&self) {

@@ -49,13 +49,17 @@ impl Health {
     }
 }
 
+/// What `read` returns for each extension, in the order of their names. One that panics is left out.
+fn read_all<T>(health: &Health, mut read: impl FnMut(String, &dyn Extension) -> T) -> Vec<T> {
+    let all = health.inner.extensions.all().into_iter();
+    all.filter_map(|(name, extension)| catch(|| read(name, &*extension)).ok())
+        .collect()
+}
+
 /// The [state](Extension::state) that the extensions share.
 pub fn extension_state(health: &Health) -> ExtensionState {
     let mut state = ExtensionState::default();
-    health
-        .inner
-        .extensions
-        .read(|_, extension| extension.state(&mut state));
+    read_all(health, |_, extension| extension.state(&mut state));
     state
 }
 
@@ -68,11 +72,7 @@ pub fn extension_json(health: &Health, name: &str) -> Option<Value> {
 
 /// The [metrics](Extension::metrics) of all extensions.
 pub fn extension_metrics(health: &Health) -> Vec<Metric> {
-    let mut metrics = health
-        .inner
-        .extensions
-        .read(|_, extension| extension.metrics())
-        .concat();
+    let mut metrics = read_all(health, |_, extension| extension.metrics()).concat();
     let samples = metrics.iter_mut().flat_map(|metric| &mut metric.samples);
     for (_, label) in samples.flat_map(|sample| &mut sample.labels) {
         *label = health.redact(label);
@@ -82,41 +82,30 @@ pub fn extension_metrics(health: &Health) -> Vec<Metric> {
 
 /// The [sections](Extension::section) by the names of their extensions.
 pub fn extension_sections(health: &Health) -> BTreeMap<String, Section> {
-    let (extensions, redaction) = (&health.inner.extensions, &health.shared().redaction);
-    let sections =
-        extensions.read(|name, extension| Some((name, extension.section()?.sanitize(redaction))));
+    let redaction = &health.shared().redaction;
+    let sections = read_all(health, |name, extension| {
+        Some((name, extension.section()?.sanitize(redaction)))
+    });
     sections.into_iter().flatten().collect()
 }
 
 /// The [command](Extension::commands) `name`, from the first extension that has it.
 pub fn extension_command(health: &Health, name: &str) -> Option<Command> {
-    let commands = health
-        .inner
-        .extensions
-        .read(|_, extension| extension.commands());
-    commands
-        .into_iter()
-        .flatten()
-        .find(|command| command.name() == name)
+    let commands = read_all(health, |_, extension| extension.commands()).concat();
+    commands.into_iter().find(|command| command.name() == name)
 }
 
 /// The [audit log](Extension::audit_log) of the first extension that has one. Without one, entries are only
 /// `tracing` events with the target `health::audit`.
 pub fn audit_log(health: &Health) -> Arc<dyn AuditLog> {
-    let logs = health
-        .inner
-        .extensions
-        .read(|_, extension| extension.audit_log());
+    let logs = read_all(health, |_, extension| extension.audit_log());
     let first = logs.into_iter().flatten().next();
     first.unwrap_or_else(|| Arc::new(TracingLog))
 }
 
 /// The [guards](Extension::guard) of all extensions.
 pub fn extension_guards(health: &Health) -> Vec<Arc<dyn Guard>> {
-    let guards = health
-        .inner
-        .extensions
-        .read(|_, extension| extension.guard());
+    let guards = read_all(health, |_, extension| extension.guard());
     guards.into_iter().flatten().collect()
 }
 
