@@ -19,7 +19,7 @@ use crate::extension::registry::Extensions;
 use crate::health::subscription::Subscription;
 use crate::model::group::Group;
 use crate::model::history::History;
-use crate::model::moment::Moment;
+use crate::model::moment::{Moment, Now};
 use crate::model::report::Report;
 use crate::model::spec::Spec;
 use crate::model::state::CheckState;
@@ -83,19 +83,13 @@ impl WeakHealth {
 }
 
 impl Health {
-    pub(crate) fn from_shared(shared: Arc<Shared>) -> Self {
-        Self {
-            inner: Arc::new(Inner {
-                shared,
-                tasks: Mutex::default(),
-                extensions: Extensions::default(),
-                maintenance_timer: Mutex::default(),
-            }),
-        }
-    }
-
     pub(crate) fn shared(&self) -> &Arc<Shared> {
         &self.inner.shared
+    }
+
+    /// Takes one step of the engine, and writes its log lines.
+    pub(crate) fn update<R>(&self, step: impl FnOnce(&mut Engine, Now) -> R) -> R {
+        self.shared().update(step)
     }
 
     /// Locked while a check is registered or removed, so that the engine and the tasks agree.
@@ -124,9 +118,7 @@ impl Health {
         let Registration { spec, check, .. } = registration.into();
         self.check_budget(&spec)?;
         let mut tasks = self.tasks();
-        let added = self
-            .shared()
-            .update(|engine, now| engine.register(spec, now))?;
+        let added = self.update(|engine, now| engine.register(spec, now))?;
         tasks.add_check(self.shared(), added, check);
         Ok(())
     }
@@ -143,9 +135,7 @@ impl Health {
         let Registration { spec, check, .. } = registration.into();
         self.check_budget(&spec)?;
         let mut tasks = self.tasks();
-        let (old, added) = self
-            .shared()
-            .update(|engine, now| engine.replace(spec, now))?;
+        let (old, added) = self.update(|engine, now| engine.replace(spec, now))?;
         let _removed = tasks.remove_check(old);
         tasks.add_check(self.shared(), added, check);
         drop(tasks);
@@ -159,10 +149,8 @@ impl Health {
     /// [`Error::UnknownCheck`] if no check has this name.
     pub fn unregister(&self, name: &str) -> Result<(), Error> {
         let mut tasks = self.tasks();
-        let key = self
-            .shared()
-            .update(|engine, now| engine.unregister(name, now));
-        let _removed = tasks.remove_check(key?);
+        let key = self.update(|engine, now| engine.unregister(name, now))?;
+        let _removed = tasks.remove_check(key);
         drop(tasks);
         Ok(())
     }
@@ -174,8 +162,7 @@ impl Health {
     ///
     /// [`Error::UnknownCheck`] if no check has this name.
     pub fn enable(&self, name: &str) -> Result<(), Error> {
-        self.shared()
-            .update(|engine, now| engine.set_enabled(name, true, now))
+        self.update(|engine, now| engine.set_enabled(name, true, now))
     }
 
     /// Disables a check: it is still shown, but neither runs nor counts. Use it during planned work on a dependency.
@@ -184,8 +171,7 @@ impl Health {
     ///
     /// [`Error::UnknownCheck`] if no check has this name.
     pub fn disable(&self, name: &str) -> Result<(), Error> {
-        self.shared()
-            .update(|engine, now| engine.set_enabled(name, false, now))
+        self.update(|engine, now| engine.set_enabled(name, false, now))
     }
 
     /// Runs a check immediately and returns its state after that run. Its schedule does not change.
@@ -198,7 +184,7 @@ impl Health {
     /// Fails if the check is unknown or disabled, the node is not running, or no result arrives in time. A failing
     /// check is not an error.
     pub async fn run_now(&self, name: &str) -> Result<Arc<CheckState>, Error> {
-        let next = self.shared().update(|engine, _| engine.run_now(name))?;
+        let next = self.update(|engine, _| engine.run_now(name))?;
         let Some(next) = next else {
             let reporter = self.check_state(name);
             return reporter.ok_or_else(|| Error::UnknownCheck(name.to_owned()));
@@ -217,9 +203,7 @@ impl Health {
     /// Fails if the name is malformed or taken, or an option is invalid.
     pub fn register_reporter(&self, spec: ReporterSpec) -> Result<Reporter, Error> {
         self.check_budget(&spec.spec)?;
-        let key = self
-            .shared()
-            .update(|engine, now| engine.register_reporter(spec.spec, now))?;
+        let key = self.update(|engine, now| engine.register_reporter(spec.spec, now))?;
         Ok(Reporter::new(Arc::clone(self.shared()), key))
     }
 
@@ -229,8 +213,7 @@ impl Health {
     ///
     /// Fails if the name is malformed or taken, or if the node was started and a listed check is unknown.
     pub fn register_group(&self, group: Group) -> Result<(), Error> {
-        self.shared()
-            .update(|engine, now| engine.add_group(group, now))
+        self.update(|engine, now| engine.add_group(group, now))
     }
 
     /// Subscribes to the events from now on. Use it to react to changes, or to forward them to another system.
@@ -273,7 +256,7 @@ impl Health {
     pub fn start(&self) -> Result<(), Error> {
         let runtime = Handle::try_current().map_err(|_| Error::NoRuntime)?;
         let mut tasks = self.tasks();
-        self.shared().update(Engine::start)?;
+        self.update(Engine::start)?;
         tasks.start(self.shared(), runtime);
         Ok(())
     }
@@ -282,8 +265,7 @@ impl Health {
     ///
     /// `health-shutdown` calls this. Call it yourself only if you handle signals without that crate.
     pub fn begin_shutdown(&self) {
-        self.shared()
-            .update(|engine, now| engine.begin_shutdown(Moment::NEVER, now));
+        self.update(|engine, now| engine.begin_shutdown(Moment::NEVER, now));
     }
 
     /// Ends long responses such as `/health/events`, so that a server that waits for its connections can exit.
@@ -307,7 +289,7 @@ impl Health {
     ///
     /// Cancel safe: the tasks end even if the future is dropped.
     pub async fn stop(&self) {
-        self.shared().update(Engine::stop);
+        self.update(Engine::stop);
         self.close_streams();
         let tasks = self.tasks().take();
         let _ = tokio::time::timeout(STOP_TIMEOUT, self.inner.extensions.stop()).await;
@@ -328,13 +310,8 @@ impl Health {
 
     /// Returns the names of all groups, sorted.
     pub fn group_names(&self) -> Vec<Arc<str>> {
-        self.shared()
-            .verdicts
-            .load()
-            .groups
-            .keys()
-            .cloned()
-            .collect()
+        let verdicts = self.shared().verdicts.load();
+        verdicts.groups.keys().cloned().collect()
     }
 
     /// Returns a snapshot of the node and all its checks. It is the same `Arc` as long as nothing changes. For a probe,

@@ -95,9 +95,7 @@ pub fn group_passes_without(
 ///
 /// Liveness and groups do not change. Has no effect if there is no such check.
 pub fn keep_ready(health: &Health, name: &str, reason: Option<KeptReady>) {
-    health
-        .shared()
-        .update(|engine, now| engine.keep_ready(name, reason, now));
+    health.update(|engine, now| engine.keep_ready(name, reason, now));
 }
 
 /// Exempts a reporter from critical policies and recovery actions, because a restart cannot repair its failure.

@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::{env, fs};
 
 use crate::driver::Shared;
-use crate::health::Health;
+use crate::extension::registry::Extensions;
+use crate::health::{Health, Inner};
 use crate::model::report::Identity;
 use crate::sanitize::redact::Redaction;
 use crate::sanitize::sanitize_line;
@@ -101,8 +102,13 @@ impl HealthBuilder {
                 Arc::from(&*shown)
             });
         let identity = Identity { node_id, version };
-        let shared = Shared::new(identity, self.redaction);
-        let health = Health::from_shared(Arc::new(shared));
+        let inner = Arc::new(Inner {
+            shared: Arc::new(Shared::new(identity, self.redaction)),
+            tasks: Mutex::default(),
+            extensions: Extensions::default(),
+            maintenance_timer: Mutex::default(),
+        });
+        let health = Health { inner };
         if let Some(path) = self.maintenance_file {
             health.watch_maintenance_file(path);
         }
