@@ -79,12 +79,7 @@ impl Sanitized {
 impl Redaction {
     /// `text` without credentials, on one line, and cut to 2 KiB.
     pub fn line(&self, text: &str) -> String {
-        sanitize_line(
-            scanned_prefix(text).to_owned().into(),
-            self,
-            4 * MAX_MESSAGE,
-        )
-        .into_owned()
+        sanitize_line(text.into(), self, 4 * MAX_MESSAGE).into_owned()
     }
 }
 
@@ -110,11 +105,11 @@ pub fn error_chain(error: &dyn std::error::Error) -> String {
 }
 
 /// Redacts `text`, puts it on one line, and cuts it to `bound` bytes.
-pub(crate) fn sanitize_line(
-    text: Cow<'static, str>,
+pub(crate) fn sanitize_line<'a>(
+    text: Cow<'a, str>,
     redaction: &Redaction,
     bound: usize,
-) -> Cow<'static, str> {
+) -> Cow<'a, str> {
     if text.is_empty() {
         return text;
     }

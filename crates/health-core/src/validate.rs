@@ -99,7 +99,7 @@ pub fn validate_name(name: &str) -> Result<(), Error> {
         Ok(())
     } else {
         // The caller may have passed the address of a database by mistake.
-        let name = sanitize_line(name.to_owned().into(), &Redaction::default(), MAX_NAME);
+        let name = sanitize_line(name.into(), &Redaction::default(), MAX_NAME);
         Err(Error::InvalidName(name.into_owned()))
     }
 }

@@ -1,6 +1,5 @@
 //! The options of a `Health`.
 
-use std::borrow::Cow;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::{env, fs};
@@ -96,12 +95,11 @@ impl HealthBuilder {
 
     /// Builds the node, which is not started yet.
     pub fn build(self) -> Health {
-        let [node_id, version] =
-            [self.node_id.unwrap_or_else(host_name), self.version].map(|text| {
-                let shown = sanitize_line(Cow::Owned(text), &self.redaction, MAX_IDENTITY);
-                Arc::from(&*shown)
-            });
-        let identity = Identity { node_id, version };
+        let sanitize = |text: String| sanitize_line(text.into(), &self.redaction, MAX_IDENTITY);
+        let identity = Identity {
+            node_id: sanitize(self.node_id.unwrap_or_else(host_name)).into(),
+            version: sanitize(self.version).into(),
+        };
         let inner = Arc::new(Inner {
             shared: Arc::new(Shared::new(identity, self.redaction)),
             tasks: Mutex::default(),

@@ -44,7 +44,8 @@ impl Health {
     /// assert!(health.verdict(Probe::Live).passing);
     /// ```
     pub fn begin_maintenance(&self, reason: impl Into<String>) {
-        set(self.shared(), MaintenanceSource::Call, Some(reason.into()));
+        let reason: String = reason.into();
+        set(self.shared(), MaintenanceSource::Call, Some(&reason));
     }
 
     /// Undoes [`begin_maintenance`](Self::begin_maintenance). The node stays in maintenance while its
@@ -56,11 +57,8 @@ impl Health {
     pub(super) fn watch_maintenance_file(&self, path: PathBuf) {
         let shared = Arc::clone(self.shared());
         // Read at once, so that a node that restarts in maintenance is never ready.
-        set(
-            &shared,
-            MaintenanceSource::File,
-            read_reason(&path).unwrap_or_default(),
-        );
+        let reason = read_reason(&path).unwrap_or_default();
+        set(&shared, MaintenanceSource::File, reason.as_deref());
         self.spawn(async move {
             let mut has_warned = false;
             loop {
@@ -68,7 +66,7 @@ impl Health {
                 match spawn_blocking(move || read_reason(&file)).await {
                     Ok(Ok(reason)) => {
                         has_warned = false;
-                        set(&shared, MaintenanceSource::File, reason);
+                        set(&shared, MaintenanceSource::File, reason.as_deref());
                     }
                     Ok(Err(error)) if !has_warned => {
                         has_warned = true;
@@ -135,19 +133,11 @@ impl MaintenanceRequest {
         let (sender, cancelled) = oneshot::channel();
         let mut timer = lock(&health.inner.maintenance_timer);
         *timer = Some(sender);
-        set(
-            health.shared(),
-            MaintenanceSource::Operator,
-            self.reason().map(str::to_owned),
-        );
+        set(health.shared(), MaintenanceSource::Operator, self.reason());
         let report = health.report();
         drop(timer);
-        if let Some(ms) = self.for_ms.filter(|_| self.on) {
-            health.spawn(expire(
-                WeakHealth::new(health),
-                Duration::from_millis(ms),
-                cancelled,
-            ));
+        if let Some(duration) = self.for_ms.filter(|_| self.on).map(Duration::from_millis) {
+            health.spawn(expire(WeakHealth::new(health), duration, cancelled));
         }
         let reason = match &report.readiness_override {
             Some(ReadinessOverride::Maintenance(reason)) => Some(reason),
@@ -173,15 +163,12 @@ async fn expire(health: WeakHealth, duration: Duration, mut cancelled: oneshot::
     if cancelled.try_recv() == Err(TryRecvError::Empty) {
         set(health.shared(), MaintenanceSource::Operator, None);
         drop(timer);
-        audit_log(&health).record(
-            &health.report().node_id,
-            MaintenanceRequest::COMMAND,
-            "expired",
-        );
+        let node_id = &health.report().node_id;
+        audit_log(&health).record(node_id, MaintenanceRequest::COMMAND, "expired");
     }
 }
 
-fn set(shared: &Shared, source: MaintenanceSource, reason: Option<String>) {
+fn set(shared: &Shared, source: MaintenanceSource, reason: Option<&str>) {
     let reason =
         reason.map(|text| sanitize_line(text.into(), &shared.redaction, MAX_MESSAGE).into());
     shared.update(|engine, now| engine.set_maintenance(source, reason, now));
