@@ -1,10 +1,8 @@
 //! Tables that extensions add to the page.
 
-use std::borrow::Cow;
-
 use super::row::{Field, Row, Series};
 use crate::model::spec::MAX_NAME;
-use crate::sanitize::redact::Redaction;
+use crate::sanitize::redact::{MASK, Redaction};
 use crate::sanitize::{MAX_MESSAGE, sanitize_line};
 
 /// The maximum number of rows of a section.
@@ -42,69 +40,54 @@ impl Section {
 
     /// Removes credentials, and applies the limits.
     pub(crate) fn sanitize(mut self, redaction: &Redaction) -> Self {
-        let mut trimmer = Trimmer {
-            redaction,
-            dropped: self.dropped,
-        };
-        trimmer.text(&mut self.title, MAX_NAME);
-        trimmer.rows(&mut self.rows);
-        self.dropped = trimmer.dropped;
+        sanitize_text(&mut self.title, redaction, MAX_NAME);
+        self.dropped += cut(&mut self.rows, MAX_ROWS);
+        for row in &mut self.rows {
+            self.dropped += sanitize_row(row, redaction);
+        }
         self
     }
 }
 
-/// Cuts rows to their limits, and counts what was left out.
-struct Trimmer<'a> {
-    redaction: &'a Redaction,
-    dropped: u64,
+/// Returns how many fields and points were left out.
+fn sanitize_row(row: &mut Row, redaction: &Redaction) -> u64 {
+    sanitize_text(&mut row.name, redaction, MAX_NAME);
+    sanitize_text(&mut row.message, redaction, MAX_MESSAGE);
+    let mut dropped = cut(&mut row.fields, MAX_FIELDS);
+    for named in &mut row.fields {
+        sanitize_text(&mut named.name, redaction, MAX_NAME);
+        match &mut named.field {
+            Field::Text(text) if redaction.is_secret(&named.name) => MASK.clone_into(text),
+            Field::Text(text) => sanitize_text(text, redaction, MAX_MESSAGE),
+            Field::Series(series) => dropped += sanitize_series(series, redaction),
+            Field::Number(_) | Field::Seconds(_) | Field::Bytes(_) | Field::Share(_) => (),
+        }
+    }
+    dropped
 }
 
-impl Trimmer<'_> {
-    fn rows(&mut self, rows: &mut Vec<Row>) {
-        self.cut(rows, MAX_ROWS);
-        for row in rows {
-            self.text(&mut row.name, MAX_NAME);
-            self.text(&mut row.message, MAX_MESSAGE);
-            self.cut(&mut row.fields, MAX_FIELDS);
-            for named in &mut row.fields {
-                self.text(&mut named.name, MAX_NAME);
-                match &mut named.field {
-                    Field::Text(text) if self.redaction.is_secret(&named.name) => {
-                        crate::sanitize::redact::MASK.clone_into(text);
-                    }
-                    Field::Text(text) => self.text(text, MAX_MESSAGE),
-                    Field::Series(series) => self.series(series),
-                    Field::Number(_) | Field::Seconds(_) | Field::Bytes(_) | Field::Share(_) => (),
-                }
-            }
-        }
+/// Returns how many points and limits were left out.
+fn sanitize_series(series: &mut Series, redaction: &Redaction) -> u64 {
+    sanitize_text(&mut series.unit, redaction, MAX_NAME);
+    // Removes the oldest points, which come first.
+    let oldest = series.points.len().saturating_sub(MAX_POINTS);
+    series.points.drain(..oldest);
+    let dropped = cut(&mut series.forecast, MAX_POINTS) + cut(&mut series.limits, MAX_POINTS);
+    for (name, _) in &mut series.limits {
+        sanitize_text(name, redaction, MAX_NAME);
     }
+    oldest as u64 + dropped
+}
 
-    fn series(&mut self, series: &mut Series) {
-        self.text(&mut series.unit, MAX_NAME);
-        self.cut_front(&mut series.points, MAX_POINTS);
-        self.cut(&mut series.forecast, MAX_POINTS);
-        self.cut(&mut series.limits, MAX_POINTS);
-        for (name, _) in &mut series.limits {
-            self.text(name, MAX_NAME);
-        }
-    }
+fn sanitize_text(text: &mut String, redaction: &Redaction, bound: usize) {
+    *text = sanitize_line(std::mem::take(text).into(), redaction, bound).into_owned();
+}
 
-    fn text(&self, text: &mut String, bound: usize) {
-        *text = sanitize_line(Cow::Owned(std::mem::take(text)), self.redaction, bound).into_owned();
-    }
-
-    fn cut<T>(&mut self, items: &mut Vec<T>, max: usize) {
-        self.dropped += u64::try_from(items.len().saturating_sub(max)).unwrap_or(u64::MAX);
-        items.truncate(max);
-    }
-
-    /// Removes the oldest items, which come first.
-    fn cut_front<T>(&mut self, items: &mut Vec<T>, max: usize) {
-        let over = items.len().saturating_sub(max);
-        self.dropped += u64::try_from(over).unwrap_or(u64::MAX);
-        items.drain(..over);
-    }
+/// Keeps the first `max` items, and returns how many were left out.
+fn cut<T>(items: &mut Vec<T>, max: usize) -> u64 {
+    let over = items.len().saturating_sub(max);
+    items.truncate(max);
+    over as u64
 }
 
 #[cfg(test)]
