@@ -25,9 +25,8 @@ pub use crate::error::debug_as_sentence;
 pub use crate::extension::audit::AuditLog;
 pub use crate::extension::recovery::RequestStats;
 pub use crate::extension::registry::ExtensionState;
-pub use crate::extension::section::{MAX_FIELDS, MAX_POINTS, MAX_ROWS};
+pub use crate::extension::section::{MAX_POINTS, MAX_ROWS};
 pub use crate::health::WeakHealth;
-pub use crate::health::builder::MAX_IDENTITY;
 pub use crate::health::extensions::{
     audit_log, extension_command, extension_drains, extension_guards, extension_json,
     extension_metrics, extension_sections, extension_state,
@@ -39,7 +38,7 @@ pub use crate::integration::worker::{HangDetector, Worker, WorkerControl};
 pub use crate::isolation::{catch_panic, is_isolated, panic_text};
 pub use crate::log::PendingLogs;
 pub use crate::model::change::{Change, Subject, Timeline};
-pub use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS};
+pub use crate::model::spec::{MAX_HISTORY, MAX_NAME};
 pub use crate::sanitize::redact::{MASK, Redaction};
 pub use crate::sanitize::truncate::truncate;
 pub use crate::sanitize::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, error_chain};

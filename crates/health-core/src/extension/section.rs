@@ -8,7 +8,7 @@ use crate::sanitize::{MAX_MESSAGE, sanitize_line};
 /// The maximum number of rows of a section.
 pub const MAX_ROWS: usize = 256;
 /// The maximum number of fields of a row.
-pub const MAX_FIELDS: usize = 16;
+const MAX_FIELDS: usize = 16;
 /// The maximum number of points, expected points and limits of a series, each.
 pub const MAX_POINTS: usize = 120;
 

@@ -12,7 +12,7 @@ use crate::sanitize::redact::Redaction;
 use crate::sanitize::sanitize_line;
 
 /// The longest node id and the longest version, in bytes: the longest name of a host has 253.
-pub const MAX_IDENTITY: usize = 256;
+const MAX_IDENTITY: usize = 256;
 
 /// A builder for a [`Health`] with a name, a version or other options. Create it with [`Health::builder`].
 #[derive(Debug, Default)]

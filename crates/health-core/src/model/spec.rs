@@ -76,9 +76,9 @@ pub const MAX_HISTORY: usize = 10_000;
 /// The longest name, in bytes.
 pub const MAX_NAME: usize = 64;
 /// The most tags on one check.
-pub const MAX_TAGS: usize = 32;
+pub(crate) const MAX_TAGS: usize = 32;
 /// The longest description, in bytes.
-pub const MAX_DESCRIPTION: usize = 512;
+pub(crate) const MAX_DESCRIPTION: usize = 512;
 
 impl Spec {
     pub(crate) fn new(name: impl Into<String>) -> Self {
