@@ -159,13 +159,14 @@ impl Reporter {
 
     /// Reports an outcome with details or a private error. If it has no details, the previous ones stay.
     pub fn report(&self, outcome: impl Into<Outcome>) {
-        self.record(outcome.into(), None);
+        self.record(outcome.into(), None).write();
     }
 
     /// Announces that this part is stopping, so that no more heartbeats are expected. The reporter counts as unhealthy
     /// from now on.
     pub fn set_stopping(&self, message: impl Into<std::borrow::Cow<'static, str>>) {
-        self.record(Outcome::unhealthy(message), Some(CheckStatus::Stopping));
+        let outcome = Outcome::unhealthy(message);
+        self.record(outcome, Some(CheckStatus::Stopping)).write();
     }
 
     /// Sends a heartbeat, which keeps the last report valid. Before the first report it makes the reporter healthy.
@@ -181,17 +182,11 @@ impl Reporter {
             .update(|engine, now| engine.freeze(self.key, now));
     }
 
-    /// Like [`report`](Self::report), but returns the log lines instead of writing them.
-    pub(crate) fn report_deferring_logs(&self, outcome: Outcome) -> PendingLogs {
+    /// Records a report, and returns its log lines. `ending` overrides the status.
+    pub(crate) fn record(&self, outcome: Outcome, ending: Option<CheckStatus>) -> PendingLogs {
         let result = Sanitized::new(outcome, &self.shared.redaction);
         self.shared
-            .update_deferring_logs(|engine, now| engine.report(self.key, result, None, now))
-    }
-
-    fn record(&self, outcome: Outcome, ending: Option<CheckStatus>) {
-        let result = Sanitized::new(outcome, &self.shared.redaction);
-        self.shared
-            .update(|engine, now| engine.report(self.key, result, ending, now));
+            .update_deferring_logs(|engine, now| engine.report(self.key, result, ending, now))
     }
 }
 
