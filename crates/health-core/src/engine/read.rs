@@ -15,6 +15,7 @@ use crate::verdict::Verdicts;
 
 use super::Engine;
 use super::entry::Entry;
+use super::groups::GroupEntry;
 use super::judge::{Excluded, Scope, inputs, judge};
 
 impl Engine {
@@ -24,14 +25,7 @@ impl Engine {
 
     /// Whether `probe` passes if the `excluded` checks count as healthy.
     pub(crate) fn passes_without(&self, probe: Probe, excluded: &Excluded, now: Now) -> bool {
-        judge(
-            &self.checks,
-            &self.node,
-            Scope::Probe(probe),
-            excluded,
-            now.mono,
-        )
-        .passing
+        self.passes(Scope::Probe(probe), excluded, now)
     }
 
     /// Like [`passes_without`](Self::passes_without), for a group; `None` if there is none of that name.
@@ -41,16 +35,14 @@ impl Engine {
         excluded: &Excluded,
         now: Now,
     ) -> Option<bool> {
-        let entry = self
-            .groups
-            .iter()
-            .find(|entry| &*entry.group.name == name)?;
-        let scope = Scope::Group(&entry.group);
-        let passes = |excluded: &Excluded| {
-            judge(&self.checks, &self.node, scope, excluded, now.mono).passing
-        };
+        let mut groups = self.groups.iter().map(|entry| &entry.group);
+        let scope = Scope::Group(groups.find(|group| &*group.name == name)?);
         // Excluding all members leaves an empty group, which must not fail a group that passes.
-        Some(passes(&Excluded::new()) || passes(excluded))
+        Some(self.passes(scope, &Excluded::new(), now) || self.passes(scope, excluded, now))
+    }
+
+    fn passes(&self, scope: Scope<'_>, excluded: &Excluded, now: Now) -> bool {
+        judge(&self.checks, &self.node, scope, excluded, now.mono).passing
     }
 
     /// The report on the node; the same `Arc` as long as nothing changes.
@@ -100,22 +92,18 @@ impl Engine {
     pub(crate) fn group_report(&mut self, name: &str, now: Now) -> Option<Arc<Report>> {
         let node = self.node_report(now);
         let verdict = self.verdicts.groups.get(name)?;
-        let entry = self
-            .groups
-            .iter_mut()
-            .find(|entry| &*entry.group.name == name)?;
-        entry
-            .report
-            .take_if(|report| report.revision != node.revision);
-        let report = entry.report.get_or_insert_with(|| {
+        let mut groups = self.groups.iter_mut();
+        let GroupEntry { group, report, .. } = groups.find(|entry| &*entry.group.name == name)?;
+        report.take_if(|report| report.revision != node.revision);
+        let report = report.get_or_insert_with(|| {
             let mut report = Report::clone(&node);
             report
                 .checks
-                .retain(|check| entry.group.members.contains(&check.spec));
+                .retain(|check| group.members.contains(&check.spec));
             report.status = verdict.status;
             report.message = Arc::clone(&verdict.message);
             report.last_update = last_update(&report.checks).unwrap_or(report.start_time);
-            report.score = score(&self.checks, Scope::Group(&entry.group));
+            report.score = score(&self.checks, Scope::Group(group));
             Arc::new(report)
         });
         Some(Arc::clone(report))
