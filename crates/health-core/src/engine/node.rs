@@ -55,23 +55,20 @@ impl Node {
 
     /// The maintenance or stall that fails a probe whatever the checks report. `None` stands for a group.
     pub(super) fn overriding(&self, probe: Option<Probe>) -> Option<ReadinessOverride> {
-        // The application may block while it starts or stops.
-        let stalled_for = |limit| {
-            (self.lifecycle == Lifecycle::Running && self.stall >= limit).then_some(
-                ReadinessOverride::Stalled {
-                    duration: self.stall,
-                    fails_liveness: self.stall >= LIVENESS_STALL,
-                },
-            )
-        };
-        match (probe, self.maintenance.iter().flatten().next()) {
+        let limit = match (probe, self.maintenance.iter().flatten().next()) {
             (Some(Probe::Health | Probe::Ready), Some(reason)) => {
-                Some(ReadinessOverride::Maintenance(Arc::clone(reason)))
+                return Some(ReadinessOverride::Maintenance(Arc::clone(reason)));
             }
-            (Some(Probe::Startup), _) => None,
-            (Some(Probe::Live), _) => stalled_for(LIVENESS_STALL),
-            _ => stalled_for(READINESS_STALL),
-        }
+            (Some(Probe::Startup), _) => return None,
+            (Some(Probe::Live), _) => LIVENESS_STALL,
+            _ => READINESS_STALL,
+        };
+        // The application may block while it starts or stops.
+        let is_stalled = self.lifecycle == Lifecycle::Running && self.stall >= limit;
+        is_stalled.then_some(ReadinessOverride::Stalled {
+            duration: self.stall,
+            fails_liveness: self.stall >= LIVENESS_STALL,
+        })
     }
 }
 
