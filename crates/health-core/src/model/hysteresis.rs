@@ -78,13 +78,19 @@ impl Hysteresis {
     /// than the status lower it to the mildest of them, `up`
     /// consecutive better ones raise it to the worst of them.
     pub(crate) fn observe(self, raw: Status, thresholds: Thresholds) -> Self {
-        let Some(status) = self.status else {
-            return Self::stable(raw);
+        let Some(status) = self.status.filter(|status| *status != raw) else {
+            return Self {
+                status: Some(raw),
+                streak: None,
+            };
         };
-        if raw == status {
-            return Self::stable(status);
-        }
         let worse = raw > status;
+        let new_streak = Streak {
+            worse,
+            length: 1,
+            nearest: raw,
+            reversed: false,
+        };
         let streak = match self.streak {
             Some(run) if run.worse == worse => Streak {
                 length: run.length.saturating_add(1),
@@ -95,11 +101,9 @@ impl Hysteresis {
                 },
                 ..run
             },
-            reversed => Streak {
-                worse,
-                length: 1,
-                nearest: raw,
-                reversed: reversed.is_some(),
+            previous => Streak {
+                reversed: previous.is_some(),
+                ..new_streak
             },
         };
         if streak.length < thresholds.needed(worse) {
@@ -109,22 +113,9 @@ impl Hysteresis {
             };
         }
         // If the last result differs from the new status too, it begins the next streak.
-        let beyond = Streak {
-            worse,
-            length: 1,
-            nearest: raw,
-            reversed: false,
-        };
         Self {
             status: Some(streak.nearest),
-            streak: (raw != streak.nearest).then_some(beyond),
-        }
-    }
-
-    fn stable(status: Status) -> Self {
-        Self {
-            status: Some(status),
-            streak: None,
+            streak: (raw != streak.nearest).then_some(new_streak),
         }
     }
 }
