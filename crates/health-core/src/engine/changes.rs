@@ -78,9 +78,14 @@ impl Engine {
             };
             if let Some((from, count)) = filter.observe(to, now.mono) {
                 let probe = *probe;
-                let reason = (to != NodeStatus::Healthy).then(|| verdict.message.to_string());
-                let subject = Subject::Probe { probe, from, to };
-                changes.push(Change::new(subject, reason, count, now.wall));
+                changes.push(Change {
+                    seq: 0,
+                    at: now.wall,
+                    subject: Subject::Probe { probe, from, to },
+                    reason: (to != NodeStatus::Healthy).then(|| verdict.message.to_string()),
+                    count,
+                    error: None,
+                });
             }
         }
         for change in changes {
@@ -155,8 +160,12 @@ fn check_change(check: &mut Entry, node: &Node, now: Now) -> Option<Change> {
     };
     let error = check.error().filter(|error| !state.message.contains(error));
     Some(Change {
+        seq: 0,
+        at: now.wall,
+        subject,
+        reason: state.problem().map(Into::into),
+        count,
         error: error.map(str::to_owned),
-        ..Change::new(subject, state.problem().map(Into::into), count, now.wall)
     })
 }
 

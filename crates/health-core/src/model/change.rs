@@ -44,24 +44,6 @@ pub enum Subject {
     },
 }
 
-impl Change {
-    pub(crate) fn new(
-        subject: Subject,
-        reason: Option<String>,
-        count: u32,
-        at: SystemTime,
-    ) -> Self {
-        Self {
-            seq: 0,
-            at,
-            subject,
-            reason,
-            count,
-            error: None,
-        }
-    }
-}
-
 /// The latest changes of a node.
 #[derive(Debug)]
 pub struct Timeline {
