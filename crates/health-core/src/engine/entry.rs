@@ -83,12 +83,8 @@ pub(super) enum Counts {
 
 impl Entry {
     pub(super) fn new(key: Key, spec: Spec, reporter: bool, slot: u64, since: SystemTime) -> Self {
-        let status = if reporter && spec.enabled {
-            CheckStatus::Starting
-        } else {
-            CheckStatus::Unknown
-        };
         let spec = Arc::new(spec);
+        let state = Arc::new(CheckState::new(&spec, reporter, since));
         Self {
             key,
             enabled: spec.enabled,
@@ -97,9 +93,9 @@ impl Entry {
             validity: Validity::GracePeriod,
             deadline: Moment::NEVER,
             has_passed: false,
-            state: Arc::new(CheckState::new(&spec, reporter, status, since)),
             history: History::new(spec.history),
-            filter: FlapFilter::new(status),
+            filter: FlapFilter::new(state.status),
+            state,
             schedule: Schedule::new(slot),
             spec,
         }

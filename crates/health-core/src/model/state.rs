@@ -71,12 +71,12 @@ impl Totals {
 
 impl CheckState {
     /// The state before the first result.
-    pub(crate) fn new(
-        spec: &Arc<Spec>,
-        reporter: bool,
-        status: CheckStatus,
-        since: SystemTime,
-    ) -> Self {
+    pub(crate) fn new(spec: &Arc<Spec>, reporter: bool, since: SystemTime) -> Self {
+        let status = if reporter && spec.enabled {
+            CheckStatus::Starting
+        } else {
+            CheckStatus::Unknown
+        };
         Self {
             spec: Arc::clone(spec),
             reporter,
@@ -333,12 +333,11 @@ mod tests {
     }
 
     fn state(status: CheckStatus) -> CheckState {
-        CheckState::new(
-            &Arc::new(Spec::new("db")),
-            true,
+        let spec = Arc::new(Spec::new("db"));
+        CheckState {
             status,
-            SystemTime::UNIX_EPOCH,
-        )
+            ..CheckState::new(&spec, true, SystemTime::UNIX_EPOCH)
+        }
     }
 
     #[test]
