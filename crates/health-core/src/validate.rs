@@ -12,58 +12,55 @@ impl Spec {
     pub(crate) fn validate(&self, is_reporter: bool) -> Result<(), Error> {
         validate_name(&self.name)?;
         self.tags.iter().try_for_each(|tag| validate_name(tag))?;
-        let refuse = |problem: String| {
-            let check = self.name.clone();
-            Err(Error::InvalidOption { check, problem })
-        };
+        let checked = self.check_options(is_reporter);
+        checked.map_err(|problem| Error::InvalidOption {
+            check: self.name.clone(),
+            problem,
+        })
+    }
+
+    /// Fails with a sentence about the first invalid option.
+    fn check_options(&self, is_reporter: bool) -> Result<(), String> {
         if let Some(problem) = &self.problem {
-            return refuse(problem.clone());
+            return Err(problem.clone());
         }
-        let max_age = self.max_age.unwrap_or(Duration::MAX);
-        for (duration, what) in [
-            (self.interval, "interval"),
-            (self.timeout, "timeout"),
-            (
-                self.confirm_interval.unwrap_or(Duration::MAX),
-                "confirm_interval",
-            ),
-            (max_age, "max_age"),
+        for (what, duration) in [
+            ("interval", Some(self.interval)),
+            ("timeout", Some(self.timeout)),
+            ("confirm_interval", self.confirm_interval),
+            ("max_age", self.max_age),
         ] {
-            if duration.is_zero() {
-                return refuse(format!("{what} is zero; expected a positive duration"));
+            if duration == Some(Duration::ZERO) {
+                return Err(format!("{what} is zero; expected a positive duration"));
             }
         }
         if let Some((degraded, unhealthy)) = self.latency_limits
             && (degraded.is_zero() || degraded > unhealthy)
         {
-            return refuse(format!(
+            return Err(format!(
                 "the latency limits are {degraded:?} and {unhealthy:?}; expected 0 < degraded <= unhealthy"
             ));
         }
         if self.thresholds.down == 0 || self.thresholds.up == 0 {
-            return refuse("a threshold is 0; the minimum is 1".to_owned());
+            return Err("a threshold is 0; the minimum is 1".into());
         }
         if self.impact_for(Probe::Live) == Some(Impact::Informational) {
-            return refuse("`live` has no effect on an informational check".to_owned());
+            return Err("`live` has no effect on an informational check".into());
         }
         if let Some(budget) = self.budget {
             if self.probes.contains(Probe::Live) {
-                return refuse(
-                    "a budget cannot limit a liveness failure; remove `live`".to_owned(),
-                );
+                return Err("a budget cannot limit a liveness failure; remove `live`".into());
             }
             if !budget.is_valid() {
-                return refuse("a budget is a share from 0 to 1, such as 0.3".to_owned());
+                return Err("a budget is a share from 0 to 1, such as 0.3".into());
             }
             if self.impact_for(Probe::Ready) != Some(Impact::Critical) {
-                return refuse(
-                    "a budget needs a check that fails readiness; add `critical`".to_owned(),
-                );
+                return Err("a budget needs a check that fails readiness; add `critical`".into());
             }
         }
         let period = self.interval.saturating_add(self.jitter);
-        if !is_reporter && self.max_age.is_some_and(|age| age <= period) {
-            return refuse(format!(
+        if let Some(max_age) = self.max_age.filter(|age| !is_reporter && *age <= period) {
+            return Err(format!(
                 "max_age {max_age:?} ends between two runs; raise it above interval + jitter, {period:?}"
             ));
         }
@@ -77,7 +74,7 @@ impl Spec {
             ),
         ] {
             if got > max {
-                return refuse(format!("{got} {what}; at most {max} are allowed"));
+                return Err(format!("{got} {what}; at most {max} are allowed"));
             }
         }
         Ok(())
