@@ -211,10 +211,7 @@ impl From<()> for Outcome {
 /// function with another error returns, write `Ok(function().await?)`.
 impl<T: Into<Outcome>> From<Result<T, BoxError>> for Outcome {
     fn from(result: Result<T, BoxError>) -> Self {
-        match result {
-            Ok(outcome) => outcome.into(),
-            Err(error) => Self::failed(error),
-        }
+        result.map_or_else(Self::failed, Into::into)
     }
 }
 

@@ -99,7 +99,7 @@ impl Redaction {
         let mut out = Masked {
             text,
             copied: 0,
-            out: None,
+            out: String::new(),
             plain_until: 0,
         };
         let mut at = 0;
@@ -294,7 +294,8 @@ fn fold(key: &str) -> String {
 struct Masked<'a> {
     text: &'a str,
     copied: usize,
-    out: Option<String>,
+    /// The text up to `copied`, with its secrets replaced. Empty until the first secret.
+    out: String,
     /// No URL before this position has user info. This keeps the search linear.
     plain_until: usize,
 }
@@ -304,9 +305,8 @@ impl<'a> Masked<'a> {
     fn mask(&mut self, start: usize, end: usize) -> usize {
         let masked = self.text.get(start..end).unwrap_or_default();
         if start >= self.copied && !masked.is_empty() && masked != MASK {
-            let out = self.out.get_or_insert_with(String::new);
-            out.push_str(self.text.get(self.copied..start).unwrap_or_default());
-            out.push_str(MASK);
+            self.out += self.text.get(self.copied..start).unwrap_or_default();
+            self.out += MASK;
             self.copied = end;
         }
         end.max(start)
@@ -324,12 +324,10 @@ impl<'a> Masked<'a> {
     }
 
     fn finish(self) -> Cow<'a, str> {
-        match self.out {
-            None => Cow::Borrowed(self.text),
-            Some(mut out) => {
-                out.push_str(rest_of(self.text, self.copied));
-                Cow::Owned(out)
-            }
+        if self.out.is_empty() {
+            Cow::Borrowed(self.text)
+        } else {
+            Cow::Owned(self.out + rest_of(self.text, self.copied))
         }
     }
 }
