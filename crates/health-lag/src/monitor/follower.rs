@@ -176,14 +176,16 @@ impl Follower {
     }
 
     pub(crate) fn status_at(&self, now: Duration) -> Option<FollowerStatus> {
-        self.inspect_at(now, |tracker| self.entry.status(tracker, now))
+        self.inspect_at(now, |tracker| {
+            FollowerStatus::new(&self.entry, tracker, now)
+        })
     }
 
     /// `None` if the follower is no longer registered.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
         let now = self.shared.now();
         self.inspect_at(now, |tracker| Snapshot {
-            status: self.entry.status(tracker, now),
+            status: FollowerStatus::new(&self.entry, tracker, now),
             last: tracker.last,
         })
     }
