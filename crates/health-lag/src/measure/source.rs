@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -226,7 +225,8 @@ impl FollowerReading {
 ///     .with_error("flock: EAGAIN");
 /// assert_eq!(error.to_string(), "the log is locked");
 /// ```
-#[derive(Clone)]
+#[derive(Clone, thiserror::Error)]
+#[error("{message}")]
 pub struct SourceError {
     message: Cow<'static, str>,
     is_permanent: bool,
@@ -290,12 +290,4 @@ fn redact(redaction: &Redaction, text: &str, length: usize) -> String {
     truncate(&redaction.line(text), length).to_owned()
 }
 
-impl fmt::Display for SourceError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
 debug_as_sentence!(SourceError);
-
-impl Error for SourceError {}
