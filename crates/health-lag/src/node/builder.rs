@@ -8,7 +8,7 @@ use crate::error::LagError;
 use crate::monitor::LagMonitor;
 use crate::monitor::shared::Shared;
 use crate::node::check;
-use crate::node::extension::LagExtension;
+use crate::node::extension::{LagExtension, watch};
 use crate::node::logging::AlertLogger;
 use crate::options::LagOptions;
 
@@ -64,15 +64,14 @@ impl LagMonitor {
         let shared = Arc::new(Shared::new(health, options).map_err(LagError::Options)?);
         let monitor = Self { shared };
         let check = configure(check::registration(NAME, monitor.clone()));
-        let extension = LagExtension(monitor.clone());
         health
-            .attach(NAME, extension.clone())
+            .attach(NAME, LagExtension(monitor.clone()))
             .map_err(|_| LagError::Duplicate)?;
         health
             .register(check)
             .inspect_err(|_| health.detach(NAME))?;
         // The logger subscribes now, so that it has the alerts from before the node starts.
-        health.spawn(extension.run(AlertLogger::new(&monitor)));
+        health.spawn(watch(monitor.clone(), AlertLogger::new(&monitor)));
         Ok(monitor)
     }
 }

@@ -13,24 +13,21 @@ use crate::node::section::section;
 
 const TICK: Duration = Duration::from_secs(1);
 
-#[derive(Clone)]
-pub(crate) struct LagExtension(pub(crate) LagMonitor);
-
-impl LagExtension {
-    /// Detects missing samples, and logs the alerts, so that pushing a sample does not log.
-    pub(crate) async fn run(self, mut logger: AlertLogger) {
-        let mut ticks = interval(TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            ticks.tick().await;
-            let now = self.0.now();
-            for follower in self.0.followers() {
-                follower.inspect_at(now, |_| ());
-            }
-            logger.write(now);
+/// Detects missing samples, and logs the alerts, so that pushing a sample does not log.
+pub(crate) async fn watch(monitor: LagMonitor, mut logger: AlertLogger) {
+    let mut ticks = interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let now = monitor.now();
+        for follower in monitor.followers() {
+            follower.inspect_at(now, |_| ());
         }
+        logger.write(now);
     }
 }
+
+pub(crate) struct LagExtension(pub(crate) LagMonitor);
 
 impl Extension for LagExtension {
     fn state(&self, state: &mut ExtensionState) {

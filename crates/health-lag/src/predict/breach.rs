@@ -50,7 +50,7 @@ impl BreachPredictor {
                     && lag > self.usual_peak(at)
             }
             _ => {
-                self.end(at, CONFIRM_TIME);
+                self.end(at);
                 false
             }
         };
@@ -66,11 +66,11 @@ impl BreachPredictor {
         }
     }
 
-    fn end(&mut self, at: Duration, pending: Duration) {
+    fn end(&mut self, at: Duration) {
         let Some(since) = self.since.take() else {
             return;
         };
-        if at.saturating_sub(since) >= pending {
+        if at.saturating_sub(since) >= CONFIRM_TIME {
             self.false_peaks = [self.false_peaks[1], self.peak];
             self.last_false = at;
         }
