@@ -15,11 +15,10 @@ use health_core::model::Lifecycle;
 use health_core::{EventKind, Probe, Reporter, Subscription};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use crate::leader::context::NAME;
 use crate::leader::leadership::{Stop, TermPublisher};
 use crate::membership::member_list::Source;
 use crate::membership::transport::Transport;
-use crate::shared::Shared;
+use crate::shared::{NAME, Shared};
 use budgets::Budgets;
 use candidate::Candidate;
 pub(crate) use heartbeats::Heartbeats;
@@ -52,7 +51,7 @@ impl Driver {
         };
         tokio::select! {
             biased;
-            () = campaign::run(&shared.context, &self.terms, candidate) => {}
+            () = campaign::run(shared, &self.terms, candidate) => {}
             _ = others => {}
         }
         withdraw_heartbeat(shared).await;
@@ -107,7 +106,7 @@ async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscri
             EventKind::Probe {
                 probe: Probe::Ready,
                 ..
-            } => shared.context.wake_election.notify_one(),
+            } => shared.wake_election.notify_one(),
             _ => budgets.arm(),
         }
         shared.wake_heartbeats.notify_one();

@@ -1,6 +1,5 @@
 //! Elects a leader, and runs its jobs.
 
-pub(crate) mod context;
 pub(crate) mod election;
 pub(crate) mod job;
 pub(crate) mod job_status;

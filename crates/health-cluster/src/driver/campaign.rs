@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use crate::leader::context::Context;
 use crate::leader::election::{Candidacy, Election, ElectionAction, ElectionEvent, LeaseRecord};
 use crate::leader::leadership::{Stop, TermPublisher};
+use crate::shared::Shared;
 use crate::store::{StoreError, keys};
 
 /// Campaigns until the member leaves. A phase that does not apply returns at once.
-pub(super) async fn run(context: &Context, terms: &TermPublisher, member: impl Callbacks) {
+pub(super) async fn run(shared: &Shared, terms: &TermPublisher, member: impl Callbacks) {
     let mut campaign = Campaign {
-        context,
+        shared,
         terms,
         member,
-        election: Election::new(context.me.clone(), context.timings.lease),
+        election: Election::new(shared.me.clone(), shared.timings.lease),
         due: Duration::ZERO,
         logged_epoch: None,
         renewal_error: None,
@@ -48,7 +48,7 @@ pub(super) trait Callbacks {
 }
 
 struct Campaign<'a, M> {
-    context: &'a Context,
+    shared: &'a Shared,
     terms: &'a TermPublisher,
     member: M,
     election: Election,
@@ -84,7 +84,7 @@ impl<M: Callbacks> Campaign<'_, M> {
         let Some(epoch) = self.epoch() else {
             return;
         };
-        let leadership = &self.context.leadership;
+        let leadership = &self.shared.leadership;
         leadership.step_down();
         while self.epoch() == Some(epoch) && self.wait_unless(leadership.work_stopped()).await {
             // Renewing a term that has expired during the wait would begin a new one.
@@ -124,7 +124,7 @@ impl<M: Callbacks> Campaign<'_, M> {
     }
 
     fn epoch(&self) -> Option<u64> {
-        let term = self.election.term(self.context.clock.now());
+        let term = self.election.term(self.shared.clock.now());
         term.map(|term| term.epoch)
     }
 
@@ -134,21 +134,21 @@ impl<M: Callbacks> Campaign<'_, M> {
 
     /// Waits until the next step is due. Returns `false` if `interruption` completes first.
     async fn wait_unless(&mut self, interruption: impl Future<Output = ()>) -> bool {
-        let pause = self.due.saturating_sub(self.context.clock.now());
+        let pause = self.due.saturating_sub(self.shared.clock.now());
         tokio::select! {
             biased;
             () = interruption => false,
             () = sleep(self.member.pause(pause)) => true,
-            () = self.context.wake_election.notified() => true,
+            () = self.shared.wake_election.notified() => true,
         }
     }
 
     /// Passes `event` to the election, and performs its calls to the store until it waits.
     async fn advance(&mut self, mut event: ElectionEvent) {
-        let (store, lease) = (&self.context.store, self.context.timings.lease);
+        let (store, lease) = (&self.shared.store, self.shared.timings.lease);
         loop {
             self.election.candidacy = self.member.candidacy();
-            let now = self.context.clock.now();
+            let now = self.shared.clock.now();
             let action = self.election.step(event, now);
             self.publish(now);
             let term = self.election.term(now);
@@ -168,7 +168,7 @@ impl<M: Callbacks> Campaign<'_, M> {
                 ElectionAction::Write(expected, record) => {
                     if record.leader.is_none() {
                         // The jobs of a term that has ended abruptly may not be dropped yet.
-                        let _ = timeout(lease, self.context.leadership.work_stopped()).await;
+                        let _ = timeout(lease, self.shared.leadership.work_stopped()).await;
                     }
                     let write = store.put(keys::LEADER, expected.as_ref(), &record, limit);
                     write.await.map(ElectionEvent::Written)
@@ -183,7 +183,7 @@ impl<M: Callbacks> Campaign<'_, M> {
                 Err(StoreError::Conflict) => ElectionEvent::Conflict,
                 Err(error) => {
                     self.member.on_failure(&error);
-                    let redaction = &self.context.redaction;
+                    let redaction = &self.shared.redaction;
                     self.renewal_error = term.map(|_| redaction.line(&error.to_string()));
                     ElectionEvent::Failed
                 }

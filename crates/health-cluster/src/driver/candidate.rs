@@ -43,7 +43,7 @@ impl<'a> Candidate<'a> {
     }
 
     fn has_fitter(&self, fitness: Fitness, now: Duration) -> bool {
-        let rank = Rank::new(fitness, self.shared.context.jobs().len());
+        let rank = Rank::new(fitness, self.shared.jobs().len());
         self.shared.lock().member_list.has_fitter(rank, now)
     }
 }

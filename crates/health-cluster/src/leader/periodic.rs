@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use super::context::Context;
 use super::job_status::Rounds;
 use super::runner::{Exit, JobPublisher, Runner};
 use super::schedule::RoundRecord;
 use crate::clock::rfc3339;
+use crate::shared::Shared;
 use crate::store::{StoreError, Version, keys};
 
 /// A job with a shorter period stores only changes of its result.
@@ -20,9 +20,9 @@ const LAST_WRITE: Duration = Duration::from_secs(1);
 
 /// Runs each round when it is due. Returns `Some` when a handover has begun.
 pub(super) async fn run(runner: &mut Runner<'_>, period: Duration, epoch: u64) -> Option<()> {
-    let (lease, clock) = (&runner.context.leadership, &runner.context.clock);
+    let (lease, clock) = (&runner.shared.leadership, &runner.shared.clock);
     let mut schedule = Schedule {
-        context: runner.context,
+        shared: runner.shared,
         publisher: runner.publisher,
         key: format!("{}{}", keys::JOBS, runner.job.name),
         period,
@@ -67,7 +67,7 @@ pub(super) async fn run(runner: &mut Runner<'_>, period: Duration, epoch: u64) -
 
 /// The leader's copy of a job's record.
 struct Schedule<'a> {
-    context: &'a Context,
+    shared: &'a Shared,
     publisher: JobPublisher<'a>,
     key: String,
     period: Duration,
@@ -80,7 +80,7 @@ struct Schedule<'a> {
 
 impl Schedule<'_> {
     fn due_in(&self) -> Duration {
-        self.due_at.saturating_sub(self.context.clock.now())
+        self.due_at.saturating_sub(self.shared.clock.now())
     }
 
     /// Reads the record, and retries until that succeeds.
@@ -88,16 +88,16 @@ impl Schedule<'_> {
         while let Err(error) = self.read().await {
             self.back_off("cannot read its record", &error).await;
         }
-        let clock = &self.context.clock;
+        let clock = &self.shared.clock;
         let due_in = self.record.due_in(self.period, clock.unix_ms());
         self.due_at = clock.now().saturating_add(due_in);
     }
 
     async fn read(&mut self) -> Result<(), StoreError> {
         let stored = self
-            .context
+            .shared
             .store
-            .get(&self.key, self.context.timings.interval);
+            .get(&self.key, self.shared.timings.interval);
         let (version, record) = stored.await?.unzip();
         (self.version, self.record) = (version, record.unwrap_or_default());
         if self.record.epoch == self.epoch {
@@ -105,7 +105,7 @@ impl Schedule<'_> {
             self.record.cancel_attempt();
         }
         if let Some(failure) = self.record.exhaustion() {
-            let now_ms = self.context.clock.unix_ms();
+            let now_ms = self.shared.clock.unix_ms();
             self.record.end(Some(failure), now_ms);
             self.write().await?;
             self.publisher.count("failed");
@@ -115,7 +115,7 @@ impl Schedule<'_> {
 
     /// Stores the start of a round.
     async fn start(&mut self) -> Result<(), StoreError> {
-        self.record.start(self.context.clock.unix_ms());
+        self.record.start(self.shared.clock.unix_ms());
         if self.period >= MIN_STORED_PERIOD {
             self.write().await?;
         }
@@ -134,8 +134,8 @@ impl Schedule<'_> {
 
     /// Stores how a round has ended, and retries until that succeeds. A handover waits about a lease for it.
     async fn end(&mut self, exit: &Exit, began: Duration) {
-        let (context, epoch) = (self.context, self.epoch);
-        let (now_ms, former_failure) = (context.clock.unix_ms(), self.record.failure.clone());
+        let (shared, epoch) = (self.shared, self.epoch);
+        let (now_ms, former_failure) = (shared.clock.unix_ms(), self.record.failure.clone());
         match exit {
             Exit::Succeeded => {
                 self.record.end(None, now_ms);
@@ -143,7 +143,7 @@ impl Schedule<'_> {
             }
             Exit::Failed { what, .. } => {
                 self.record.end(Some(self.publisher.here(what)), now_ms);
-                self.due_at = context.clock.now().saturating_add(self.period);
+                self.due_at = shared.clock.now().saturating_add(self.period);
             }
             Exit::Interrupted { .. } => self.record.cancel_attempt(),
         }
@@ -152,8 +152,8 @@ impl Schedule<'_> {
             return;
         }
         let give_up = async {
-            context.leadership.stop_requested(epoch).await;
-            let _ = timeout(context.timings.lease, context.leadership.drop_requested()).await;
+            shared.leadership.stop_requested(epoch).await;
+            let _ = timeout(shared.timings.lease, shared.leadership.drop_requested()).await;
             sleep(LAST_WRITE).await;
         };
         tokio::select! {
@@ -167,8 +167,8 @@ impl Schedule<'_> {
     async fn overwrite(&mut self) {
         while let Err(error) = self.write().await {
             self.back_off("cannot store its result", &error).await;
-            let limit = self.context.timings.interval;
-            if let Ok(version) = self.context.store.version(&self.key, limit).await {
+            let limit = self.shared.timings.interval;
+            if let Ok(version) = self.shared.store.version(&self.key, limit).await {
                 self.version = version;
             }
         }
@@ -177,7 +177,7 @@ impl Schedule<'_> {
 
     async fn write(&mut self) -> Result<(), StoreError> {
         self.record.epoch = self.epoch;
-        let (store, timings) = (&self.context.store, self.context.timings);
+        let (store, timings) = (&self.shared.store, self.shared.timings);
         // Unlike a heartbeat, this write is durable, so it may take as long as a renewal of the lease.
         let limit = timings.interval.max(timings.lease / 4);
         let written = store.put(&self.key, self.version.as_ref(), &self.record, limit);
@@ -187,9 +187,9 @@ impl Schedule<'_> {
 
     /// Reports a failed call of the store, and pauses.
     async fn back_off(&self, what: &str, error: &StoreError) {
-        let error = self.context.redaction.line(&error.to_string());
+        let error = self.shared.redaction.line(&error.to_string());
         self.publisher.set_problem(&format!("{what} ({error})"));
-        sleep(self.context.timings.lease / 8).await;
+        sleep(self.shared.timings.lease / 8).await;
     }
 
     /// Publishes the rounds, and clears an earlier problem. `due_in` is `None` while a round runs.
@@ -198,7 +198,7 @@ impl Schedule<'_> {
         let rounds = Rounds {
             failure: self.record.failure.clone(),
             succeeded_ms: self.record.succeeded_ms,
-            due_ms: due_in_ms.map(|ms| ms.saturating_add(self.context.clock.unix_ms())),
+            due_ms: due_in_ms.map(|ms| ms.saturating_add(self.shared.clock.unix_ms())),
         };
         self.publisher.update(|state| {
             (state.problem, state.rounds) = (None, Some(rounds.clone()));

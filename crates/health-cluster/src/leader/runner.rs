@@ -12,9 +12,9 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::context::{Context, NAME};
 use super::job::Job;
 use super::job_status::JobState;
+use crate::shared::{NAME, Shared};
 
 /// A job logs at most one failure in this time. With a shorter period, it does not log its successes.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -43,7 +43,7 @@ impl Exit {
 }
 
 pub(super) struct Runner<'a> {
-    pub(super) context: &'a Context,
+    pub(super) shared: &'a Shared,
     pub(super) publisher: JobPublisher<'a>,
     pub(super) job: Job,
     /// The latest call. It is a separate task, so that a job that blocks its thread is detected too.
@@ -53,10 +53,10 @@ pub(super) struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    pub(super) fn new(context: &'a Context, name: &'a str, job: Job) -> Self {
+    pub(super) fn new(shared: &'a Shared, name: &'a str, job: Job) -> Self {
         Self {
-            context,
-            publisher: JobPublisher { context, name },
+            shared,
+            publisher: JobPublisher { shared, name },
             job,
             task: JoinSet::new(),
             logged_at: None,
@@ -65,8 +65,8 @@ impl<'a> Runner<'a> {
 
     /// Calls the job. If the job has not returned, its task is about to drop it; [`join`](Self::join) waits for that.
     pub(super) async fn call(&mut self, epoch: u64) -> Option<Exit> {
-        let (context, publisher, limit) = (self.context, self.publisher, self.job.timeout);
-        let (leadership, is_periodic) = (&context.leadership, self.job.period.is_some());
+        let (shared, publisher, limit) = (self.shared, self.publisher, self.job.timeout);
+        let (leadership, is_periodic) = (&shared.leadership, self.job.period.is_some());
         let control = WorkerControl::default();
         let panicked = |panic| Some(Exit::failed("panicked", Some(panic)));
         let work = || {
@@ -117,7 +117,7 @@ impl<'a> Runner<'a> {
         };
         let report_delay = async {
             leadership.stop_requested(epoch).await;
-            sleep(context.timings.lease).await;
+            sleep(shared.timings.lease).await;
             publisher.set_problem("is delaying the handover");
             pending().await
         };
@@ -131,7 +131,7 @@ impl<'a> Runner<'a> {
         let was_dropped = exit.is_none() || !self.task.is_empty();
         if was_dropped
             && leadership.is_retiring()
-            && let Some(job) = context.jobs().get_mut(publisher.name)
+            && let Some(job) = shared.jobs().get_mut(publisher.name)
         {
             job.was_dropped = true;
         }
@@ -141,7 +141,7 @@ impl<'a> Runner<'a> {
 
     /// Counts and logs the end of a call.
     fn record(&mut self, exit: Option<&Exit>) {
-        let (job, now) = (self.job.name.as_str(), self.context.clock.now());
+        let (job, now) = (self.job.name.as_str(), self.shared.clock.now());
         let result = match exit {
             Some(Exit::Succeeded) => {
                 if self.job.period.is_none_or(|period| period >= LOG_INTERVAL) {
@@ -152,13 +152,13 @@ impl<'a> Runner<'a> {
             Some(Exit::Failed { what, error }) => {
                 if self.logged_at.is_none_or(|at| now >= at + LOG_INTERVAL) {
                     self.logged_at = Some(now);
-                    let error = error.as_ref().map(|text| self.context.redaction.line(text));
+                    let error = error.as_ref().map(|text| self.shared.redaction.line(text));
                     self.publisher.log_failure(what, error);
                 }
                 "failed"
             }
             Some(Exit::Interrupted { error: Some(error) }) => {
-                let error = self.context.redaction.line(error);
+                let error = self.shared.redaction.line(error);
                 tracing::info!(job, error, "the job stopped for a handover");
                 "interrupted"
             }
@@ -182,7 +182,7 @@ impl<'a> Runner<'a> {
 
     /// Waits until the last call is dropped. If that takes a lease, the job blocks its thread, and the member steps down.
     pub(super) async fn join(&mut self, epoch: u64) -> Option<()> {
-        if timeout(self.context.timings.lease, self.task.join_next())
+        if timeout(self.shared.timings.lease, self.task.join_next())
             .await
             .is_ok()
         {
@@ -192,8 +192,8 @@ impl<'a> Runner<'a> {
             job = self.job.name,
             "the job is blocking its thread and cannot be cancelled; stepping down"
         );
-        if self.context.leadership.may_work(epoch) {
-            self.context.leadership.step_down();
+        if self.shared.leadership.may_work(epoch) {
+            self.shared.leadership.step_down();
         }
         None
     }
@@ -203,7 +203,7 @@ impl<'a> Runner<'a> {
     pub(super) async fn wait_for_blocked_thread(&mut self, epoch: u64) -> Option<()> {
         if self.task.try_join_next().is_none() && !self.task.is_empty() {
             self.publisher.set_problem("is blocking its thread");
-            self.context
+            self.shared
                 .leadership
                 .during(epoch, self.task.join_next())
                 .await?;
@@ -216,27 +216,27 @@ impl<'a> Runner<'a> {
 /// Publishes the state of one job in this member's heartbeat.
 #[derive(Clone, Copy)]
 pub(super) struct JobPublisher<'a> {
-    context: &'a Context,
+    shared: &'a Shared,
     pub(super) name: &'a str,
 }
 
 impl JobPublisher<'_> {
     /// Changes the state. A change of its problem is announced at once, and any other with the next heartbeat.
     pub(super) fn update(self, change: impl FnOnce(&mut JobState)) {
-        if let Some(job) = self.context.jobs().get_mut(self.name) {
+        if let Some(job) = self.shared.jobs().get_mut(self.name) {
             let before = job.state.fault().cloned();
             change(&mut job.state);
             if job.state.fault() != before.as_ref() {
-                self.context.wake_heartbeats.notify_one();
-                self.context.wake_election.notify_one();
+                self.shared.wake_heartbeats.notify_one();
+                self.shared.wake_election.notify_one();
             }
         }
     }
 
     /// Logs a failure once. If it is about to degrade the check `cluster`, the line of that check has the error.
     fn log_failure(self, what: &str, error: Option<String>) {
-        let is_healthy = self.context.check_is(NAME, CheckStatus::Healthy);
-        let mut jobs = self.context.jobs();
+        let is_healthy = self.shared.check_is(NAME, CheckStatus::Healthy);
+        let mut jobs = self.shared.jobs();
         let is_first = is_healthy && jobs.values().all(|job| job.unlogged_error.is_none());
         if let Some(job) = jobs.get_mut(self.name).filter(|_| is_first) {
             job.unlogged_error = error;
@@ -248,7 +248,7 @@ impl JobPublisher<'_> {
 
     /// Counts a round with this `result`.
     pub(super) fn count(self, result: &str) {
-        let mut jobs = self.context.jobs();
+        let mut jobs = self.shared.jobs();
         let job = jobs.get_mut(self.name);
         if let Some(count) = job.and_then(|job| job.round_counts.get_mut(result)) {
             *count += 1;
@@ -265,6 +265,6 @@ impl JobPublisher<'_> {
 
     /// Adds this member's name to `what`.
     pub(super) fn here(self, what: &str) -> String {
-        format!("{what} on `{}`", self.context.me.name)
+        format!("{what} on `{}`", self.shared.me.name)
     }
 }
