@@ -4,17 +4,18 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use crate::leader::election::{Candidacy, Election, ElectionAction, ElectionEvent, LeaseRecord};
+use super::candidate::Candidate;
+use crate::leader::election::{Election, ElectionAction, ElectionEvent};
 use crate::leader::leadership::{Stop, TermPublisher};
 use crate::shared::Shared;
 use crate::store::{StoreError, keys};
 
 /// Campaigns until the member leaves. A phase that does not apply returns at once.
-pub(super) async fn run(shared: &Shared, terms: &TermPublisher, member: impl Callbacks) {
+pub(super) async fn run(shared: &Shared, terms: &TermPublisher, candidate: Candidate<'_>) {
     let mut campaign = Campaign {
         shared,
         terms,
-        member,
+        candidate,
         election: Election::new(shared.me.clone(), shared.timings.lease),
         due: Duration::ZERO,
         logged_epoch: None,
@@ -31,26 +32,10 @@ pub(super) async fn run(shared: &Shared, terms: &TermPublisher, member: impl Cal
     }
 }
 
-/// Connects the rest of the member to the campaign.
-pub(super) trait Callbacks {
-    /// What the election needs to know at this moment.
-    fn candidacy(&mut self) -> Candidacy;
-    /// Whether this leader should make way for a fitter member.
-    fn should_hand_over(&mut self) -> bool;
-    /// How long to wait instead of `pause` before the next step.
-    fn pause(&self, pause: Duration) -> Duration;
-    /// Reports the leader's record and its expiry, before the jobs learn of a new term.
-    fn on_leader(&mut self, leader: Option<(&LeaseRecord, Duration)>, now: Duration);
-    /// Reports this member's epoch, if it leads, after each step of the election.
-    fn on_step(&mut self, epoch: Option<u64>, now: Duration);
-    /// Reports a failed call to the store.
-    fn on_failure(&mut self, error: &StoreError);
-}
-
-struct Campaign<'a, M> {
+struct Campaign<'a> {
     shared: &'a Shared,
     terms: &'a TermPublisher,
-    member: M,
+    candidate: Candidate<'a>,
     election: Election,
     /// When the election wants its next step.
     due: Duration,
@@ -60,7 +45,7 @@ struct Campaign<'a, M> {
     renewal_error: Option<String>,
 }
 
-impl<M: Callbacks> Campaign<'_, M> {
+impl Campaign<'_> {
     /// Watches the lease, and takes it when it is vacant. Returns when this member leads, or is asked to stop.
     async fn acquire(&mut self) {
         while !self.leads() && self.wait_unless(self.terms.stop_pending()).await {
@@ -71,7 +56,7 @@ impl<M: Callbacks> Campaign<'_, M> {
     /// Renews the lease until it is lost, this member is asked to stop, or another member is fitter.
     async fn lead(&mut self) {
         while self.leads() && self.wait_unless(self.terms.stop_pending()).await {
-            if self.leads() && self.member.should_hand_over() {
+            if self.leads() && self.candidate.should_hand_over() {
                 tracing::info!("handing over to a member that is healthier or has more jobs");
                 return;
             }
@@ -111,7 +96,7 @@ impl<M: Callbacks> Campaign<'_, M> {
 
     async fn renew(&mut self) {
         // The majority may have another leader, so this does not wait for the jobs.
-        if self.leads() && self.member.candidacy().lacks_quorum {
+        if self.leads() && self.candidate.candidacy().lacks_quorum {
             let epoch = self.logged_epoch.take();
             tracing::warn!(
                 epoch,
@@ -138,7 +123,7 @@ impl<M: Callbacks> Campaign<'_, M> {
         tokio::select! {
             biased;
             () = interruption => false,
-            () = sleep(self.member.pause(pause)) => true,
+            () = sleep(self.candidate.pause(pause)) => true,
             () = self.shared.wake_election.notified() => true,
         }
     }
@@ -147,7 +132,7 @@ impl<M: Callbacks> Campaign<'_, M> {
     async fn advance(&mut self, mut event: ElectionEvent) {
         let (store, lease) = (&self.shared.store, self.shared.timings.lease);
         loop {
-            self.election.candidacy = self.member.candidacy();
+            self.election.candidacy = self.candidate.candidacy();
             let now = self.shared.clock.now();
             let action = self.election.step(event, now);
             self.publish(now);
@@ -182,7 +167,7 @@ impl<M: Callbacks> Campaign<'_, M> {
                 Ok(event) => event,
                 Err(StoreError::Conflict) => ElectionEvent::Conflict,
                 Err(error) => {
-                    self.member.on_failure(&error);
+                    self.candidate.on_failure(&error);
                     let redaction = &self.shared.redaction;
                     self.renewal_error = term.map(|_| redaction.line(&error.to_string()));
                     ElectionEvent::Failed
@@ -194,11 +179,11 @@ impl<M: Callbacks> Campaign<'_, M> {
     /// Tells the member and the jobs who leads.
     fn publish(&mut self, now: Duration) {
         let term = self.election.term(now);
-        self.member.on_leader(self.election.leader(now), now);
+        self.candidate.on_leader(self.election.leader(now), now);
         let epoch = term.map(|term| term.epoch);
         self.log_change(epoch);
         self.terms.publish(term);
-        self.member.on_step(epoch, now);
+        self.candidate.on_step(epoch, now);
     }
 
     /// Logs the start of a term, and an end that this member did not choose.

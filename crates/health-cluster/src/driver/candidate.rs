@@ -5,7 +5,6 @@ use std::time::Duration;
 use health_core::model::{KeptReady, ReadinessOverride};
 use health_core::{Probe, Reporter};
 
-use super::campaign::Callbacks;
 use super::check::ClusterCheck;
 use crate::leader::election::{Candidacy, LeaseRecord};
 use crate::membership::member::{Fitness, Rank};
@@ -46,10 +45,9 @@ impl<'a> Candidate<'a> {
         let rank = Rank::new(fitness, self.shared.jobs().len());
         self.shared.lock().member_list.has_fitter(rank, now)
     }
-}
 
-impl Callbacks for Candidate<'_> {
-    fn candidacy(&mut self) -> Candidacy {
+    /// What the election needs to know at this moment.
+    pub(super) fn candidacy(&mut self) -> Candidacy {
         let (shared, now) = (self.shared, self.shared.clock.now());
         self.compare(now);
         let state = shared.lock();
@@ -71,9 +69,11 @@ impl Callbacks for Candidate<'_> {
         }
     }
 
+    /// Whether this leader should make way for a fitter member.
+    ///
     /// A failing check must last for a lease, because a handover interrupts the jobs. Maintenance, and a member with
     /// more jobs, are reasons at once.
-    fn should_hand_over(&mut self) -> bool {
+    pub(super) fn should_hand_over(&mut self) -> bool {
         let now = self.shared.clock.now();
         self.compare(now);
         self.outranked_since.is_some_and(|since| {
@@ -83,8 +83,10 @@ impl Callbacks for Candidate<'_> {
         })
     }
 
+    /// How long to wait instead of `pause` before the next step.
+    ///
     /// The first candidates take turns to read often, so that one of them takes over at once when the leader hands over.
-    fn pause(&self, pause: Duration) -> Duration {
+    pub(super) fn pause(&self, pause: Duration) -> Duration {
         let shared = self.shared;
         let state = shared.lock();
         let leader = state
@@ -111,7 +113,8 @@ impl Callbacks for Candidate<'_> {
         turn.map_or(pause, |turn| turn.min(pause))
     }
 
-    fn on_leader(&mut self, leader: Option<(&LeaseRecord, Duration)>, now: Duration) {
+    /// Records the leader's record and its expiry, before the jobs learn of a new term.
+    pub(super) fn on_leader(&mut self, leader: Option<(&LeaseRecord, Duration)>, now: Duration) {
         let shared = self.shared;
         let mut state = shared.lock();
         if let Some((lease_record, _)) = leader {
@@ -130,7 +133,8 @@ impl Callbacks for Candidate<'_> {
         state.leader = leader.map(|(lease_record, expiry)| (lease_record.clone(), expiry));
     }
 
-    fn on_step(&mut self, epoch: Option<u64>, now: Duration) {
+    /// Audits a new term, and updates the check `cluster`. `epoch` is this member's, if it leads.
+    pub(super) fn on_step(&mut self, epoch: Option<u64>, now: Duration) {
         let shared = self.shared;
         if let Some(epoch) = epoch
             && self.audited_epoch.replace(epoch) != Some(epoch)
@@ -149,7 +153,8 @@ impl Callbacks for Candidate<'_> {
         self.check.report();
     }
 
-    fn on_failure(&mut self, error: &StoreError) {
+    /// Records a failed call to the store.
+    pub(super) fn on_failure(&mut self, error: &StoreError) {
         self.check.observe_failure(error);
     }
 }
