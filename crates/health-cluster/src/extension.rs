@@ -10,7 +10,9 @@ use health_core::extension::{Extension, Field, Guard, Metric, Row, Section};
 use health_core::integration::ExtensionState;
 use serde_json::Value;
 
+use crate::incidents::incident::Incident;
 use crate::leader::job_status::JobStatus;
+use crate::membership::member::Member;
 use crate::shared::{ClusterState, Shared};
 
 /// `Health::stop` waits 5 s for an extension. The jobs get a part of that, and the rest is for releasing the lease.
@@ -37,12 +39,15 @@ impl Extension for ClusterExtension {
     }
 
     fn section(&self) -> Option<Section> {
-        let jobs = self.0.cluster_jobs().into_iter().map(job_row);
-        let rows = rows(self.0.cluster_state()).into_iter().chain(jobs);
+        let (jobs, state) = (self.0.cluster_jobs(), self.0.cluster_state());
+        let mut rows = Vec::new();
         #[cfg(feature = "config")]
-        let rows = crate::config::commands::rows(&self.0)
-            .into_iter()
-            .chain(rows);
+        rows.extend(crate::config::commands::rows(&self.0));
+        rows.extend(state.incidents.into_iter().map(incident_row));
+        for member in state.members {
+            rows.push(member_row(member, state.leader.as_ref()));
+        }
+        rows.extend(jobs.into_iter().map(job_row));
         Some(Section::new("Cluster", rows))
     }
 
@@ -126,86 +131,59 @@ fn job_metrics(shared: &Shared) -> [Metric; 2] {
 }
 
 fn job_row((name, job): (String, JobStatus)) -> Row {
-    let problem = job.problem();
-    let status = problem
-        .as_ref()
-        .map_or(CheckStatus::Healthy, |_| CheckStatus::Degraded);
-    let rounds = job.state.rounds;
-    // The text of the rounds includes their failure.
-    let problem = problem.filter(|problem| {
-        rounds
-            .as_ref()
-            .is_none_or(|rounds| rounds.failure.as_ref() != Some(problem))
-    });
-    let parts: Vec<_> = problem
-        .into_iter()
-        .chain(rounds.map(|rounds| rounds.to_string()))
-        .collect();
+    let (problem, rounds) = (job.problem(), job.state.rounds);
+    let status = match problem {
+        Some(_) => CheckStatus::Degraded,
+        None => CheckStatus::Healthy,
+    };
+    let message = match (problem, rounds) {
+        // The text of the rounds includes their failure.
+        (Some(problem), Some(rounds)) if rounds.failure.as_ref() != Some(&problem) => {
+            format!("{problem}; {rounds}")
+        }
+        (_, Some(rounds)) => rounds.to_string(),
+        (problem, None) => problem.unwrap_or_default(),
+    };
     Row::new(format!("job {name}"))
         .status(status)
-        .message(parts.join("; "))
+        .message(message)
 }
 
-/// A row for each incident, and one for each member.
-fn rows(state: ClusterState) -> Vec<Row> {
-    let ClusterState {
-        leader,
-        members,
-        incidents,
-        ..
-    } = state;
-    let incidents = incidents.into_iter().map(|incident| {
-        Row::new(format!("check {}", incident.check))
-            .status(CheckStatus::Unhealthy)
-            .message(incident.message)
-    });
-    let members = members.into_iter().map(|member| {
-        let role = if leader.as_ref() == Some(&member.id) {
-            "leader"
-        } else {
-            "member"
-        };
-        let message = match member.failing.as_slice() {
-            [] => String::new(),
-            failing => format!("failing: {}", failing.join(", ")),
-        };
-        let seen = match member.seen {
-            Some(seen) => Field::Seconds(seen.as_secs_f64()),
-            None => Field::Text("never".to_owned()),
-        };
-        let lag = member
-            .lag
-            .map(|lag| ("lag".to_owned(), Field::Seconds(lag)));
-        let phase = member
-            .phase
-            .map(|phase| ("phase".to_owned(), Field::Text(phase.to_string())));
-        let maintenance = member
-            .maintenance
-            .map(|reason| ("maintenance".to_owned(), Field::Text(reason)));
-        let height = member
-            .height
-            .map(|height| ("height".to_owned(), Field::Text(height.to_string())));
-        let mut row = Row::new(member.id).status(member.status);
-        if maintenance.is_some() && member.status == CheckStatus::Healthy {
-            row = row
-                .status(CheckStatus::Degraded)
-                .field("state", Field::Text("maintenance".to_owned()));
+fn incident_row(incident: Incident) -> Row {
+    Row::new(format!("check {}", incident.check))
+        .status(CheckStatus::Unhealthy)
+        .message(incident.message)
+}
+
+fn member_row(member: Member, leader: Option<&String>) -> Row {
+    let text = |text: &str| Field::Text(text.to_owned());
+    let is_leader = leader == Some(&member.id);
+    let mut row = Row::new(member.id).status(member.status);
+    if !member.failing.is_empty() {
+        row = row.message(format!("failing: {}", member.failing.join(", ")));
+    }
+    if member.maintenance.is_some() && member.status == CheckStatus::Healthy {
+        row = row
+            .status(CheckStatus::Degraded)
+            .field("state", text("maintenance"));
+    }
+    let seen = member.seen.map(|seen| Field::Seconds(seen.as_secs_f64()));
+    row = row
+        .field("role", text(if is_leader { "leader" } else { "member" }))
+        .field("ready", text(if member.ready { "yes" } else { "no" }))
+        .field("version", Field::Text(member.version))
+        .field("seen", seen.unwrap_or_else(|| text("never")));
+    let height = member.height.map(|height| height.to_string());
+    let phase = member.phase.map(|phase| phase.to_string());
+    for (name, field) in [
+        ("lag", member.lag.map(Field::Seconds)),
+        ("height", height.map(Field::Text)),
+        ("phase", phase.map(Field::Text)),
+        ("maintenance", member.maintenance.map(Field::Text)),
+    ] {
+        if let Some(field) = field {
+            row = row.field(name, field);
         }
-        let row = row
-            .message(message)
-            .field("role", Field::Text(role.to_owned()))
-            .field(
-                "ready",
-                Field::Text(if member.ready { "yes" } else { "no" }.to_owned()),
-            )
-            .field("version", Field::Text(member.version))
-            .field("seen", seen);
-        let others = lag
-            .into_iter()
-            .chain(height)
-            .chain(phase)
-            .chain(maintenance);
-        others.fold(row, |row, (name, field)| row.field(name, field))
-    });
-    incidents.chain(members).collect()
+    }
+    row
 }
