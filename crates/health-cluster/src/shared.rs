@@ -123,12 +123,8 @@ pub(crate) struct StoreFailure {
 }
 
 impl State {
-    pub(crate) fn new(
-        me: MemberId,
-        Timings {
-            lease, interval, ..
-        }: Timings,
-    ) -> Self {
+    pub(crate) fn new(me: MemberId, timings: Timings) -> Self {
+        let (lease, interval) = (timings.lease, timings.interval);
         Self {
             member_list: MemberList::new(me, interval),
             discovery: None,
@@ -173,10 +169,12 @@ impl State {
     /// The name of the leader, and its epoch.
     pub(crate) fn leader(&self) -> Option<(String, u64)> {
         let (lease_record, _) = self.leader.as_ref()?;
-        Some((
-            lease_record.leader.as_ref()?.name.clone(),
-            lease_record.epoch,
-        ))
+        Some((self.leader_id()?.name.clone(), lease_record.epoch))
+    }
+
+    pub(crate) fn leader_id(&self) -> Option<&MemberId> {
+        let (lease_record, _) = self.leader.as_ref()?;
+        lease_record.leader.as_ref()
     }
 }
 
@@ -207,10 +205,8 @@ impl Shared {
     /// Hands over permanently. Waits for the jobs, and drops those that still run after `limit`.
     pub(crate) async fn drain(&self, limit: Duration) -> Result<(), String> {
         self.leadership.request(Stop::Retire);
-        if timeout(limit, self.leadership.work_stopped())
-            .await
-            .is_err()
-        {
+        let stopped = timeout(limit, self.leadership.work_stopped()).await;
+        if stopped.is_err() {
             self.leadership.request_drop();
             self.leadership.work_stopped().await;
         }
@@ -251,10 +247,8 @@ impl Shared {
     #[cfg(feature = "recovery")]
     pub(crate) fn usual_latency(&self) -> Option<Duration> {
         let state = self.lock();
-        state
-            .aggregates
-            .usual_latency
-            .filter(|_| state.store_failure.is_none())
+        let latency = state.aggregates.usual_latency;
+        latency.filter(|_| state.store_failure.is_none())
     }
 
     pub(crate) fn next_heartbeat(&self) -> Heartbeat {
@@ -266,16 +260,10 @@ impl Shared {
         let member = self.member();
         let mut state = self.lock();
         state.beat += 1;
-        let fingerprint = self
-            .endpoint
-            .as_ref()
-            .map(|(_, fingerprint)| fingerprint.clone());
+        let (_, fingerprint) = self.endpoint.clone().unzip();
         let digests = member.height.map(|_| {
-            let heights = state
-                .member_list
-                .heartbeats()
-                .filter_map(|heartbeat| heartbeat?.member.height)
-                .collect();
+            let others = state.member_list.heartbeats().flatten();
+            let heights = others.filter_map(|other| other.member.height).collect();
             state.digests.publish(&heights)
         });
         Heartbeat {
@@ -350,17 +338,9 @@ impl Shared {
         let own_jobs = self.job_states();
         let state = &mut *self.lock();
         let mut members = vec![(self.me.name.as_str(), &own_jobs)];
-        members.extend(
-            state
-                .member_list
-                .live()
-                .map(|member| (member.id.as_str(), &member.jobs)),
-        );
-        let leader = state
-            .leader
-            .as_ref()
-            .and_then(|(record, _)| record.leader.as_ref());
-        let leader_jobs = leader.and_then(|leader| {
+        let others = state.member_list.live();
+        members.extend(others.map(|member| (member.id.as_str(), &member.jobs)));
+        let leader_jobs = state.leader_id().and_then(|leader| {
             let mut others = state.member_list.last_known();
             let other = others.find(|member| member.incarnation == leader.incarnation);
             other
@@ -375,10 +355,8 @@ impl Shared {
 
     #[cfg(feature = "config")]
     pub(crate) fn is_watching_config(&self) -> bool {
-        self.documents
-            .borrow()
-            .values()
-            .any(|document| document.bake.is_some())
+        let documents = self.documents.borrow();
+        documents.values().any(|document| document.bake.is_some())
     }
 }
 

@@ -89,11 +89,7 @@ impl<'a> Candidate<'a> {
     pub(super) fn pause(&self, pause: Duration) -> Duration {
         let shared = self.shared;
         let state = shared.lock();
-        let leader = state
-            .leader
-            .as_ref()
-            .and_then(|(lease_record, _)| lease_record.leader.as_ref());
-        let Some(leader) = leader.filter(|leader| **leader != shared.me) else {
+        let Some(leader) = state.leader_id().filter(|leader| **leader != shared.me) else {
             return pause;
         };
         // The lease names the latest summary, so a long lease must not delay the news of other members.
@@ -104,12 +100,8 @@ impl<'a> Candidate<'a> {
         let others = || state.member_list.candidates(leader).take(SUCCESSORS);
         let rank = others().filter(|other| **other < shared.me).count();
         let slot = (shared.timings.lease / 64).max(shared.timings.min_read_interval);
-        let turn = next_turn(
-            rank,
-            others().count() + 1,
-            slot,
-            shared.clock.steady_unix_ms(),
-        );
+        let candidates = others().count() + 1;
+        let turn = next_turn(rank, candidates, slot, shared.clock.steady_unix_ms());
         turn.map_or(pause, |turn| turn.min(pause))
     }
 
@@ -119,14 +111,10 @@ impl<'a> Candidate<'a> {
         let mut state = shared.lock();
         if let Some((lease_record, _)) = leader {
             state.stability.observe_epoch(lease_record.epoch, now);
-            let before = state
-                .leader
-                .as_ref()
-                .map(|(before, _)| (before.epoch, before.summary));
-            if lease_record.summary.is_some()
-                && before != Some((lease_record.epoch, lease_record.summary))
-                && shared.leadership.epoch().is_none()
-            {
+            let is_known = state.leader.as_ref().is_some_and(|(before, _)| {
+                (before.epoch, before.summary) == (lease_record.epoch, lease_record.summary)
+            });
+            if lease_record.summary.is_some() && !is_known && shared.leadership.epoch().is_none() {
                 shared.wake_heartbeats.notify_one();
             }
         }
