@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::AbortHandle;
 use health_core::integration::{Redaction, RequestStats, WeakHealth, error_chain, extension_state};
-use health_core::{CheckStatus, Status};
+use health_core::{CheckState, CheckStatus, Status};
 use serde::Serialize;
 use tokio::sync::{Notify, broadcast};
 use tokio::time::timeout;
@@ -188,10 +188,13 @@ impl Shared {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn check_state(&self, name: &str) -> Option<Arc<CheckState>> {
+        self.health.upgrade()?.check_state(name)
+    }
+
     /// Whether the check `name` has this `status`. The node logs only the results that change the status.
     pub(crate) fn check_is(&self, name: &str, status: CheckStatus) -> bool {
-        let health = self.health.upgrade();
-        let check = health.and_then(|health| health.check_state(name));
+        let check = self.check_state(name);
         check.is_some_and(|check| check.status() == status)
     }
 

@@ -12,10 +12,7 @@ use crate::store::keys;
 #[async_trait]
 impl Guard for Shared {
     async fn permit(&self, failure: &CriticalFailure) -> Result<(), Veto> {
-        let check = self
-            .health
-            .upgrade()
-            .and_then(|health| health.check_state(&failure.check));
+        let check = self.check_state(&failure.check);
         // This check has kept the member out of service from its start, so a restart costs the cluster nothing.
         if check.as_ref().is_some_and(|check| {
             is_critical(check) && check.last_success().is_none() && check.kept_ready().is_none()
@@ -33,10 +30,8 @@ impl Guard for Shared {
             let others = state.member_list.observed(Source::Store, self.clock.now());
             restarts.reserve(request, &others, self.clock.unix_ms())
         };
-        let decision = self
-            .store
-            .update(keys::RESTARTS, self.timings.interval, reserve)
-            .await;
+        let (store, limit) = (&self.store, self.timings.interval);
+        let decision = store.update(keys::RESTARTS, limit, reserve).await;
         decision
             .unwrap_or_else(|error| {
                 let state = self.lock();
@@ -57,10 +52,8 @@ impl Guard for Shared {
 pub(super) async fn release_restart(shared: &Shared, me: &Member) {
     if me.fitness() == Fitness::Ready && std::mem::take(&mut shared.lock().may_be_restarting) {
         let release = |restarts: &mut Restarts| restarts.release(&shared.member());
-        let is_reserved = shared
-            .store
-            .update(keys::RESTARTS, shared.timings.interval, release)
-            .await;
+        let (store, limit) = (&shared.store, shared.timings.interval);
+        let is_reserved = store.update(keys::RESTARTS, limit, release).await;
         shared.lock().may_be_restarting |= is_reserved.unwrap_or(true);
     }
 }

@@ -91,21 +91,15 @@ impl Heartbeats {
         shared: &Shared,
         me: &Heartbeat,
     ) -> Result<(), StoreError> {
-        let (key, limit) = (shared.me.key(), shared.timings.interval);
-        let mut written = shared
-            .store
-            .put(&key, self.version.as_ref(), me, limit)
-            .await;
+        let (store, key, limit) = (&shared.store, shared.me.key(), shared.timings.interval);
+        let mut written = store.put(&key, self.version.as_ref(), me, limit).await;
         // The response to an earlier write was lost, or the record was deleted.
         if matches!(written, Err(StoreError::Conflict)) {
-            self.version = shared.store.version(&key, limit).await?;
+            self.version = store.version(&key, limit).await?;
             if self.version.is_none() {
                 self.incomplete_until = shared.clock.now() + limit * 2;
             }
-            written = shared
-                .store
-                .put(&key, self.version.as_ref(), me, limit)
-                .await;
+            written = store.put(&key, self.version.as_ref(), me, limit).await;
         }
         self.version = Some(written?);
         Ok(())
@@ -116,36 +110,29 @@ impl Heartbeats {
         shared: &Shared,
         reads_all: bool,
     ) -> Result<Option<Source>, StoreError> {
+        let (store, limit) = (&shared.store, shared.timings.interval);
         if shared.clock.now() < self.incomplete_until {
             return Ok(None);
         }
         if !reads_all && shared.leadership.epoch().is_none() && self.fetch_summary(shared).await {
-            shared
-                .lock()
-                .member_list
-                .observe_summary(&self.summary.members, shared.clock.now());
+            let member_list = &mut shared.lock().member_list;
+            member_list.observe_summary(&self.summary.members, shared.clock.now());
             return Ok(Some(Source::Summary));
         }
-        let heartbeats: Vec<Heartbeat> = shared
-            .store
-            .list(keys::MEMBERS, shared.timings.interval)
-            .await?;
+        let heartbeats: Vec<Heartbeat> = store.list(keys::MEMBERS, limit).await?;
         // The store has lost its records since the write.
-        if !heartbeats
-            .iter()
-            .any(|heartbeat| heartbeat.member.incarnation == shared.me.incarnation)
-        {
+        let is_mine = |heartbeat: &Heartbeat| heartbeat.member.incarnation == shared.me.incarnation;
+        if !heartbeats.iter().any(is_mine) {
             return Ok(None);
         }
-        shared
-            .lock()
-            .member_list
-            .observe_store(heartbeats, shared.clock.now());
+        let member_list = &mut shared.lock().member_list;
+        member_list.observe_store(heartbeats, shared.clock.now());
         Ok(Some(Source::Store))
     }
 
     /// Whether this member has the summary that a valid lease names.
     async fn fetch_summary(&mut self, shared: &Shared) -> bool {
+        let (store, limit) = (&shared.store, shared.timings.interval);
         let Some((lease_record, expiry)) = shared.lock().leader.clone() else {
             return false;
         };
@@ -159,10 +146,7 @@ impl Heartbeats {
         let is_current =
             |summary: &Summary| summary.epoch == lease_record.epoch && summary.revision >= revision;
         if !is_current(&self.summary)
-            && let Ok(Some((_, summary))) = shared
-                .store
-                .get(keys::SUMMARY, shared.timings.interval)
-                .await
+            && let Ok(Some((_, summary))) = store.get(keys::SUMMARY, limit).await
         {
             self.summary = summary;
         }
@@ -194,26 +178,20 @@ impl Heartbeats {
             || self.summary.epoch != epoch
             || self.summary.members != members
         {
-            let (summary, limit) = (
-                Summary {
-                    epoch,
-                    revision,
-                    members,
-                    aggregates,
-                },
-                shared.timings.interval,
-            );
-            let version = shared.store.version(keys::SUMMARY, limit).await.ok()?;
+            let (store, limit) = (&shared.store, shared.timings.interval);
+            let summary = Summary {
+                epoch,
+                revision,
+                members,
+                aggregates,
+            };
+            let version = store.version(keys::SUMMARY, limit).await.ok()?;
             // A former leader must not overwrite the summary of its successor.
-            shared
-                .leadership
-                .epoch()
-                .filter(|current| *current == epoch)?;
-            shared
-                .store
-                .put(keys::SUMMARY, version.as_ref(), &summary, limit)
-                .await
-                .ok()?;
+            if shared.leadership.epoch() != Some(epoch) {
+                return None;
+            }
+            let write = store.put(keys::SUMMARY, version.as_ref(), &summary, limit);
+            write.await.ok()?;
             (self.summary, self.summary_age) = (summary, 0);
         }
         Some((epoch, self.summary.revision))
@@ -226,12 +204,10 @@ async fn delete_gone(shared: &Shared) -> Result<(), StoreError> {
     if shared.is_watching_config() {
         return Ok(());
     }
+    let (store, limit) = (&shared.store, shared.timings.interval);
     let gone = shared.lock().member_list.gone();
     for member in gone {
-        shared
-            .store
-            .delete(&member.key(), shared.timings.interval)
-            .await?;
+        store.delete(&member.key(), limit).await?;
     }
     Ok(())
 }

@@ -94,11 +94,8 @@ impl Schedule<'_> {
     }
 
     async fn read(&mut self) -> Result<(), StoreError> {
-        let stored = self
-            .shared
-            .store
-            .get(&self.key, self.shared.timings.interval);
-        let (version, record) = stored.await?.unzip();
+        let (store, limit) = (&self.shared.store, self.shared.timings.interval);
+        let (version, record) = store.get(&self.key, limit).await?.unzip();
         (self.version, self.record) = (version, record.unwrap_or_default());
         if self.record.epoch == self.epoch {
             // The response to this member's own start was lost, so that round was never called.

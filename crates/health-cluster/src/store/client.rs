@@ -28,7 +28,8 @@ pub(crate) struct StoreClient {
 
 struct Refusal {
     message: String,
-    at: Duration,
+    /// When the backoff ends.
+    until: Duration,
     backoff: Duration,
 }
 
@@ -132,10 +133,8 @@ impl StoreClient {
             let Some(version) = self.version(key, limit).await? else {
                 return Ok(());
             };
-            match self
-                .call("delete", key, limit, self.store.delete(key, &version))
-                .await
-            {
+            let delete = self.store.delete(key, &version);
+            match self.call("delete", key, limit, delete).await {
                 Err(StoreError::Conflict) => {}
                 result => return result,
             }
@@ -156,7 +155,7 @@ impl StoreClient {
     ) -> Result<T, StoreError> {
         let kind = (verb, key.split('/').next().unwrap_or(key).to_owned());
         let backoff = match self.refusals().get(&kind) {
-            Some(refusal) if self.clock.now() < refusal.at + refusal.backoff => {
+            Some(refusal) if self.clock.now() < refusal.until => {
                 return Err(StoreError::Refused(refusal.message.clone().into()));
             }
             Some(refusal) => MAX_BACKOFF.min(refusal.backoff * 2),
@@ -166,15 +165,12 @@ impl StoreClient {
             |_| StoreError::Unavailable(format!("no response within {limit:.0?}").into());
         let result = timeout(limit, call).await.map_err(timed_out)?;
         if let Err(StoreError::Refused(error)) = &result {
-            let (message, at) = (error.to_string(), self.clock.now());
-            self.refusals().insert(
-                kind,
-                Refusal {
-                    message,
-                    at,
-                    backoff,
-                },
-            );
+            let refusal = Refusal {
+                message: error.to_string(),
+                until: self.clock.now() + backoff,
+                backoff,
+            };
+            self.refusals().insert(kind, refusal);
         } else {
             self.refusals().remove(&kind);
         }
