@@ -243,39 +243,30 @@ impl ClusterBuilder {
             return Err(JoinError::AuditKey(key.len()));
         }
         #[cfg(feature = "peers")]
-        let (listener, endpoint) = listen(self.peers.clone(), self.advertise.clone())
-            .await?
-            .unzip();
+        let (listener, endpoint) = self.listen().await?.unzip();
         #[cfg(not(feature = "peers"))]
         let endpoint = None;
         let incarnation = getrandom::u64().map_err(|error| JoinError::Random(error.into()))?;
         let (cluster, mut driver) = self.assemble(store, Clock::new(), incarnation, endpoint)?;
+        let Cluster { health, shared } = &cluster;
         #[cfg(feature = "peers")]
         if let Some((socket, tls)) = listener {
             driver.transport = Some(Box::new(tls.clone()));
-            driver
-                .tasks
-                .push(peers::serve(socket, tls, cluster.shared.clone()).boxed());
+            let server = peers::serve(socket, tls, shared.clone());
+            driver.tasks.push(server.boxed());
         }
         #[cfg(feature = "admin")]
-        reconciler::restore(&cluster.shared, &cluster.health).await?;
-        driver.heartbeats.exchange(&cluster.shared, true).await;
-        incidents::observe(&cluster.shared);
-        cluster
-            .health
-            .attach(NAME, ClusterExtension(Arc::clone(&cluster.shared)))?;
+        reconciler::restore(shared, health).await?;
+        driver.heartbeats.exchange(shared, true).await;
+        incidents::observe(shared);
+        health.attach(NAME, ClusterExtension(shared.clone()))?;
         #[cfg(feature = "admin")]
         {
-            let shared = || Arc::clone(&cluster.shared);
-            cluster
-                .health
-                .attach(commands::NAME, commands::AdminExtension(shared()))?;
-            driver.tasks.extend([
-                audit::run(shared()).boxed(),
-                reconciler::run(shared()).boxed(),
-            ]);
+            health.attach(commands::NAME, commands::AdminExtension(shared.clone()))?;
+            driver.tasks.push(audit::run(shared.clone()).boxed());
+            driver.tasks.push(reconciler::run(shared.clone()).boxed());
         }
-        cluster.health.spawn(driver.run());
+        health.spawn(driver.run());
         Ok(cluster)
     }
 
@@ -341,6 +332,27 @@ impl ClusterBuilder {
         Ok((Cluster { health, shared }, driver))
     }
 
+    /// Binds the peer listener, if there is one. Also returns its advertised address and its fingerprint.
+    #[cfg(feature = "peers")]
+    async fn listen(
+        &self,
+    ) -> Result<Option<((tokio::net::TcpListener, PeerTls), (String, String))>, JoinError> {
+        let advertise = self.advertise.clone();
+        let Some(address) = &self.peers else {
+            return advertise.map_or(Ok(None), |_| Err(JoinError::NoListener));
+        };
+        let failed = |error| JoinError::Listen(address.clone(), error);
+        let socket = crate::listener::bind(address).await.map_err(failed)?;
+        let tls = PeerTls::generate().map_err(|error| failed(io::Error::other(error)))?;
+        let advertised = match advertise {
+            Some(address) if is_connectable(&address) => address,
+            Some(address) => return Err(JoinError::Address(address)),
+            None => peers::default_address(socket.local_addr().map_err(failed)?).to_string(),
+        };
+        let endpoint = (advertised, tls.fingerprint.clone());
+        Ok(Some(((socket, tls), endpoint)))
+    }
+
     fn timings(&self, defaults: Timings) -> Result<Timings, JoinError> {
         let lease = self.lease.unwrap_or(defaults.lease);
         let interval = self.interval.unwrap_or(defaults.interval);
@@ -365,29 +377,6 @@ impl fmt::Debug for ClusterBuilder {
             .field("interval", &self.interval)
             .finish_non_exhaustive()
     }
-}
-
-/// Binds the peer listener, if there is one. Also returns its advertised address and its fingerprint.
-#[cfg(feature = "peers")]
-async fn listen(
-    address: Option<String>,
-    advertise: Option<String>,
-) -> Result<Option<((tokio::net::TcpListener, PeerTls), (String, String))>, JoinError> {
-    let Some(address) = address else {
-        return advertise.map_or(Ok(None), |_| Err(JoinError::NoListener));
-    };
-    let failed = |error| JoinError::Listen(address.clone(), error);
-    let socket = crate::listener::bind(&address).await.map_err(failed)?;
-    let tls = PeerTls::generate()
-        .map_err(io::Error::other)
-        .map_err(failed)?;
-    let advertised = match advertise {
-        Some(address) if is_connectable(&address) => address,
-        Some(address) => return Err(JoinError::Address(address)),
-        None => peers::default_address(socket.local_addr().map_err(failed)?).to_string(),
-    };
-    let endpoint = (advertised, tls.fingerprint.clone());
-    Ok(Some(((socket, tls), endpoint)))
 }
 
 #[cfg(feature = "peers")]
