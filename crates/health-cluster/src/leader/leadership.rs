@@ -7,7 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use tokio::sync::{RwLock, RwLockReadGuard, watch};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::clock::Clock;
 use crate::leader::election::Term;
@@ -222,16 +222,9 @@ impl Leadership {
     /// late after a suspension.
     pub(crate) async fn ended(self, epoch: u64) {
         let mut noticed = pin!(async {
-            loop {
-                tokio::select! {
-                    biased;
-                    () = self.wait_for_change(epoch) => return,
-                    () = sleep(self.remaining(epoch)) => {
-                        if self.remaining(epoch).is_zero() {
-                            return;
-                        }
-                    }
-                }
+            // A renewal wakes no task, so the timeout may find the term extended.
+            while !self.remaining(epoch).is_zero() {
+                let _ = timeout(self.remaining(epoch), self.wait_for_change(epoch)).await;
             }
         });
         poll_fn(|cx| {
@@ -247,8 +240,6 @@ impl Leadership {
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
-
-    use tokio::time::timeout;
 
     use super::*;
 
