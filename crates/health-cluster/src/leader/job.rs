@@ -81,17 +81,14 @@ impl Job {
     where
         W: Future<Output: TaskOutput> + Send + 'static,
     {
-        JobBuilder::new(
-            name.into(),
-            Some(period),
-            move |worker, epoch, leadership| {
-                round(Round {
-                    worker: Arc::new(worker),
-                    epoch,
-                    leadership,
-                })
-            },
-        )
+        let work = move |worker, epoch, leadership| {
+            round(Round {
+                worker: Arc::new(worker),
+                epoch,
+                leadership,
+            })
+        };
+        JobBuilder::new(name.into(), Some(period), work)
     }
 
     /// Creates a job that runs `work` for as long as this member is the leader.
@@ -128,9 +125,8 @@ impl Job {
     where
         W: Future<Output: TaskOutput> + Send + 'static,
     {
-        JobBuilder::new(name.into(), None, move |worker, epoch, _| {
-            work(worker, epoch)
-        })
+        let work = move |worker, epoch, _| work(worker, epoch);
+        JobBuilder::new(name.into(), None, work)
     }
 }
 

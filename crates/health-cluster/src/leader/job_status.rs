@@ -26,11 +26,8 @@ pub(crate) struct JobState {
 impl JobState {
     /// The problem of this term, or else the failure of the last round.
     pub(crate) fn fault(&self) -> Option<&String> {
-        let failure = self
-            .rounds
-            .as_ref()
-            .and_then(|rounds| rounds.failure.as_ref());
-        self.problem.as_ref().or(failure)
+        let failure = || self.rounds.as_ref()?.failure.as_ref();
+        self.problem.as_ref().or_else(failure)
     }
 }
 
@@ -60,7 +57,7 @@ impl fmt::Display for Rounds {
 }
 
 /// A job of this member.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct OwnJob {
     pub(crate) timeout: Duration,
     pub(crate) state: JobState,
@@ -74,16 +71,14 @@ pub(crate) struct OwnJob {
 
 impl OwnJob {
     pub(crate) fn new(timeout: Duration, is_periodic: bool) -> Self {
-        let results = ["succeeded", "failed", "interrupted"].into_iter();
+        let mut round_counts = BTreeMap::new();
+        if is_periodic {
+            round_counts.extend([("succeeded", 0), ("failed", 0), ("interrupted", 0)]);
+        }
         Self {
             timeout,
-            state: JobState::default(),
-            round_counts: results
-                .filter(|_| is_periodic)
-                .map(|result| (result, 0))
-                .collect(),
-            was_dropped: false,
-            unlogged_error: None,
+            round_counts,
+            ..Self::default()
         }
     }
 }

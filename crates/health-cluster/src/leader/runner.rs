@@ -69,14 +69,8 @@ impl<'a> Runner<'a> {
         let (leadership, is_periodic) = (&shared.leadership, self.job.period.is_some());
         let control = WorkerControl::default();
         let panicked = |panic| Some(Exit::failed("panicked", Some(panic)));
-        let work = || {
-            ready((self.job.work)(
-                control.worker(None),
-                epoch,
-                leadership.clone(),
-            ))
-        };
-        let work = catch_panic(work).await;
+        let worker = control.worker(None);
+        let work = catch_panic(|| ready((self.job.work)(worker, epoch, leadership.clone()))).await;
         // Ends the task when this call returns. An abort would drop the job outside of `catch_panic`.
         let (_cancel, cancelled) = oneshot::channel::<()>();
         let (ended, term) = (leadership.clone().ended(epoch), leadership.clone());
@@ -182,18 +176,16 @@ impl<'a> Runner<'a> {
 
     /// Waits until the last call is dropped. If that takes a lease, the job blocks its thread, and the member steps down.
     pub(super) async fn join(&mut self, epoch: u64) -> Option<()> {
-        if timeout(self.shared.timings.lease, self.task.join_next())
-            .await
-            .is_ok()
-        {
+        let (leadership, lease) = (&self.shared.leadership, self.shared.timings.lease);
+        if timeout(lease, self.task.join_next()).await.is_ok() {
             return Some(());
         }
         tracing::error!(
             job = self.job.name,
             "the job is blocking its thread and cannot be cancelled; stepping down"
         );
-        if self.shared.leadership.may_work(epoch) {
-            self.shared.leadership.step_down();
+        if leadership.may_work(epoch) {
+            leadership.step_down();
         }
         None
     }
@@ -203,10 +195,8 @@ impl<'a> Runner<'a> {
     pub(super) async fn wait_for_blocked_thread(&mut self, epoch: u64) -> Option<()> {
         if self.task.try_join_next().is_none() && !self.task.is_empty() {
             self.publisher.set_problem("is blocking its thread");
-            self.shared
-                .leadership
-                .during(epoch, self.task.join_next())
-                .await?;
+            let unblocked = self.task.join_next();
+            self.shared.leadership.during(epoch, unblocked).await?;
             self.publisher.clear_problem();
         }
         Some(())
