@@ -117,9 +117,8 @@ async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscri
 async fn exchange_with_store(shared: &Shared, budgets: &Budgets<'_>, mut heartbeats: Heartbeats) {
     let interval = shared.timings.interval;
     loop {
-        let (me, source) = heartbeats
-            .exchange(shared, budgets.take_read_request())
-            .await;
+        let reads_all = budgets.take_read_request();
+        let (me, source) = heartbeats.exchange(shared, reads_all).await;
         #[cfg(feature = "config")]
         shared.wake_config.notify_one();
         if source.is_some() {
@@ -149,22 +148,17 @@ async fn exchange_with_peers(
         let mut responses = Vec::new();
         if let Some(transport) = &transport {
             let peers = shared.lock().member_list.peers_to_query(has_store, round);
-            let me = &me;
-            responses = join_all(peers.into_iter().map(|peer| async move {
+            let queries = peers.iter().map(|peer| async {
                 let response =
-                    timeout(shared.timings.interval, transport.exchange(&peer, me)).await;
+                    timeout(shared.timings.interval, transport.exchange(peer, &me)).await;
                 let response = response.unwrap_or_else(|elapsed| Err(elapsed.into()));
-                (
-                    peer.member.member_id(),
-                    response.map_err(|error| error.to_string()),
-                )
-            }))
-            .await;
+                let response = response.map_err(|error| error.to_string());
+                (peer.member.member_id(), response)
+            });
+            responses = join_all(queries).await;
         }
-        let source = responses
-            .iter()
-            .any(|(_, response)| response.is_ok())
-            .then_some(Source::Peers);
+        let has_peer = responses.iter().any(|(_, response)| response.is_ok());
+        let source = has_peer.then_some(Source::Peers);
         let mut state = shared.lock();
         state
             .member_list

@@ -77,11 +77,8 @@ impl<'a> Budgets<'a> {
         };
         let (report, mut checks) = (health.report(), self.checks());
         checks.retain(|name, _| report.check(name).is_some());
-        for check in report
-            .checks
-            .iter()
-            .filter(|check| check.spec().budget().is_some())
-        {
+        let all = report.checks.iter();
+        for check in all.filter(|check| check.spec().budget().is_some()) {
             let tracked = checks.entry(check.name().to_owned()).or_default();
             tracked.has_passed |= check.last_success().is_some();
             if matches!(check.status(), CheckStatus::Healthy | CheckStatus::Degraded) {
@@ -99,12 +96,11 @@ impl<'a> Budgets<'a> {
         let (now, timings) = (self.shared.clock.now(), self.shared.timings);
         // In this time the others see the failure, run the same check, and publish the result.
         let interval = self.shared.lock().member_list.longest_interval();
-        let grace = interval * 3 / 2
-            + if source == Some(Source::Summary) {
-                timings.lease / 2
-            } else {
-                Duration::ZERO
-            };
+        let mut grace = interval * 3 / 2;
+        let is_summary = source == Some(Source::Summary);
+        if is_summary {
+            grace += timings.lease / 2;
+        }
         for (name, tracked) in self.checks().iter_mut() {
             let Some(check) = health.check_state(name) else {
                 continue;
@@ -139,10 +135,7 @@ impl<'a> Budgets<'a> {
                 self.shared.wake_heartbeats.notify_one();
             } else if tracked.needs_new_result(&check, decision) {
                 let _ = health.run_now(name).now_or_never();
-            } else if decision.is_none()
-                && check.kept_ready().is_some()
-                && source == Some(Source::Summary)
-            {
+            } else if decision.is_none() && check.kept_ready().is_some() && is_summary {
                 // A summary may lack the latest failures.
                 self.needs_read.store(true, Ordering::Relaxed);
                 self.shared.wake_heartbeats.notify_one();

@@ -101,10 +101,8 @@ impl<'a> ClusterCheck<'a> {
             .collect();
         // A lost lease is waited out for one period, and members that defer to others wait up to three more.
         if now > self.leader_known_at + self.shared.timings.lease * 4 {
-            problems.insert(
-                0,
-                "there is no leader, although the store is available".to_owned(),
-            );
+            let problem = "there is no leader, although the store is available";
+            problems.insert(0, problem.to_owned());
             return Outcome::unhealthy(problems.join("; "));
         }
         problems.extend(state.stability.problem(now));
