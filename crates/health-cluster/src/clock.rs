@@ -47,12 +47,12 @@ impl Clock {
             Some(_) => self.now(),
             None => unix_time() + instant().saturating_duration_since(Instant::now()),
         };
-        u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+        millis(time)
     }
 
     /// Unix time in milliseconds that advances with the timers of tokio, even if the wall clock is set.
     pub(crate) fn steady_unix_ms(&self) -> u64 {
-        u64::try_from((self.origin_unix + self.elapsed()).as_millis()).unwrap_or(u64::MAX)
+        millis(self.origin_unix + self.elapsed())
     }
 
     fn elapsed(&self) -> Duration {
@@ -81,6 +81,11 @@ impl Clock {
         let _ = self.now();
         self.suspended.fetch_add(DAY, Ordering::Relaxed);
     }
+}
+
+/// Converts `time` to milliseconds, and saturates.
+pub(crate) fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The wall clock.

@@ -274,7 +274,7 @@ impl Shared {
             latency: well.and_then(|requests| requests.latency),
             digests: digests.unwrap_or_default(),
             beat: state.beat,
-            interval_ms: u64::try_from(self.timings.interval.as_millis()).unwrap_or(u64::MAX),
+            interval_ms: clock::millis(self.timings.interval),
             notices,
             epoch: state.stability.epoch,
             fingerprint,

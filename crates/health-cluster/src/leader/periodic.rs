@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use super::job_status::Rounds;
 use super::runner::{Exit, JobPublisher, Runner};
 use super::schedule::RoundRecord;
-use crate::clock::rfc3339;
+use crate::clock::{millis, rfc3339};
 use crate::shared::Shared;
 use crate::store::{StoreError, Version, keys};
 
@@ -191,11 +191,10 @@ impl Schedule<'_> {
 
     /// Publishes the rounds, and clears an earlier problem. `due_in` is `None` while a round runs.
     fn publish(&self, due_in: Option<Duration>) -> Rounds {
-        let due_in_ms = due_in.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
         let rounds = Rounds {
             failure: self.record.failure.clone(),
             succeeded_ms: self.record.succeeded_ms,
-            due_ms: due_in_ms.map(|ms| ms.saturating_add(self.shared.clock.unix_ms())),
+            due_ms: due_in.map(|time| millis(time).saturating_add(self.shared.clock.unix_ms())),
         };
         self.publisher.update(|state| {
             (state.problem, state.rounds) = (None, Some(rounds.clone()));
