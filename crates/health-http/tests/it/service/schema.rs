@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use boon::{Compiler, Schemas};
 use health_http::HealthService;
-use jsonschema::Validator;
 use serde_json::{Value, json};
 
 use super::format_golden::{Node, node};
@@ -14,14 +14,23 @@ use super::{Reply, get};
 
 const SCHEMA: &str = include_str!("../../../../../docs/native.schema.json");
 
-/// The schema of one kind of response. Objects that list their fields allow no others.
-fn validator(kind: &str) -> Validator {
+/// Compares `document` with the schema of one kind of response. Objects that list their fields allow no others.
+fn validate(kind: &str, document: &Value) -> Result<(), String> {
     let mut schema: Value = serde_json::from_str(SCHEMA).unwrap();
     assert!(schema["$defs"][kind].is_object(), "{kind}");
     close(&mut schema["$defs"]);
     schema.as_object_mut().unwrap().remove("anyOf");
     schema["$ref"] = json!(format!("#/$defs/{kind}"));
-    jsonschema::draft202012::new(&schema).unwrap()
+    validate_with(schema, document)
+}
+
+/// Panics unless `schema` itself is valid.
+fn validate_with(schema: Value, document: &Value) -> Result<(), String> {
+    let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
+    compiler.add_resource("native.json", schema).unwrap();
+    let index = compiler.compile("native.json", &mut schemas).unwrap();
+    let result = schemas.validate(document, index);
+    result.map_err(|error| error.to_string())
 }
 
 fn close(schema: &mut Value) {
@@ -42,18 +51,13 @@ fn close(schema: &mut Value) {
 }
 
 fn check(path: &str, reply: &Reply, kind: &str) {
-    let validator = validator(kind);
     let answer = reply.json();
-    let errors: Vec<_> = validator
-        .iter_errors(&answer)
-        .map(|error| format!("  {}: {error}", error.instance_path()))
-        .collect();
-    assert!(
-        errors.is_empty(),
-        "the response of {path} does not match `{kind}` in docs/native.schema.json:\n{}\n\
-         Change the schema or the response, which is:\n{answer:#}",
-        errors.join("\n")
-    );
+    if let Err(errors) = validate(kind, &answer) {
+        panic!(
+            "the response of {path} does not match `{kind}` in docs/native.schema.json:\n{errors}\n\
+             Change the schema or the response, which is:\n{answer:#}"
+        );
+    }
 }
 
 async fn check_all(service: &HealthService) {
@@ -122,17 +126,16 @@ async fn every_native_response_matches_the_schema() {
 
 #[test]
 fn the_schema_is_valid_and_refuses_wrong_documents() {
-    let schema: Value = serde_json::from_str(SCHEMA).unwrap();
-    assert!(jsonschema::meta::is_valid(&schema));
-    let ready = validator("ready");
-    assert!(ready.is_valid(&json!({"ready": true, "status": "healthy", "message": "x"})));
+    let ready = json!({"ready": true, "status": "healthy", "message": "x"});
+    validate_with(serde_json::from_str(SCHEMA).unwrap(), &ready).unwrap();
+    validate("ready", &ready).unwrap();
     for wrong in [
         json!({"ready": true, "status": "fine", "message": "x"}),
         json!({"ready": "yes", "status": "healthy", "message": "x"}),
         json!({"ready": true, "status": "healthy"}),
         json!({"ready": true, "status": "healthy", "message": "x", "more": 1}),
     ] {
-        assert!(!ready.is_valid(&wrong), "{wrong}");
+        assert!(validate("ready", &wrong).is_err(), "{wrong}");
     }
-    assert!(!validator("live").is_valid(&json!({"live": false, "status": "stopping"})));
+    assert!(validate("live", &json!({"live": false, "status": "stopping"})).is_err());
 }
