@@ -3,9 +3,10 @@
 //! The blocking pool of the runtime is not used, because a runtime cannot shut down while a call hangs there.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::Builder;
 
+use health_core::integration::lock;
 use tokio::sync::watch;
 
 type ResultReceiver<T> = watch::Receiver<Option<Arc<T>>>;
@@ -41,7 +42,7 @@ impl<T: Send + Sync + 'static> SingleFlight<T> {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<ResultReceiver<T>> {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.0);
         // The result of a finished call is outdated, and a call that panicked has none.
         let is_running = |receiver: &&ResultReceiver<T>| {
             receiver.borrow().is_none() && receiver.has_changed().is_ok()

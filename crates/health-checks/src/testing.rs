@@ -18,10 +18,11 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
 use health_core::BoxError;
+use health_core::integration::lock;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::distributed::{KeyValue, Messages, PubSub};
@@ -33,27 +34,23 @@ pub struct MemoryKeyValue(Arc<Mutex<BTreeMap<String, Vec<u8>>>>);
 impl MemoryKeyValue {
     /// Returns all keys in order, so that a test can assert that none is left behind.
     pub fn keys(&self) -> Vec<String> {
-        self.values().keys().cloned().collect()
-    }
-
-    fn values(&self) -> MutexGuard<'_, BTreeMap<String, Vec<u8>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).keys().cloned().collect()
     }
 }
 
 #[async_trait]
 impl KeyValue for MemoryKeyValue {
     async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError> {
-        self.values().insert(key.to_owned(), value.to_vec());
+        lock(&self.0).insert(key.to_owned(), value.to_vec());
         Ok(())
     }
 
     async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError> {
-        Ok(self.values().get(key).cloned())
+        Ok(lock(&self.0).get(key).cloned())
     }
 
     async fn delete(&self, key: &str) -> Result<(), BoxError> {
-        self.values().remove(key);
+        lock(&self.0).remove(key);
         Ok(())
     }
 }
@@ -76,7 +73,7 @@ impl MemoryPubSub {
 
     /// Locks the subscribers, and removes those whose subscription was dropped.
     fn subscribers(&self) -> MutexGuard<'_, Vec<Subscriber>> {
-        let mut subscribers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut subscribers = lock(&self.0);
         subscribers.retain(|subscriber| !subscriber.sender.is_closed());
         subscribers
     }

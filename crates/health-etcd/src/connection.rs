@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use etcd_client::{Client, ConnectOptions, Error};
 use health_checks::InvalidSettings;
+use health_core::integration::lock;
 use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 
@@ -226,7 +227,7 @@ impl Endpoint {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let kept = self.client().clone();
+        let kept = lock(&self.client).clone();
         if let Some(client) = kept.get() {
             match send(client, request).await {
                 // The server may have closed an idle connection.
@@ -235,17 +236,13 @@ impl Endpoint {
             }
         }
         let connect = || self.connect();
-        let client = self.client().clone();
+        let client = lock(&self.client).clone();
         send(client.get_or_try_init(connect).await?, request).await
-    }
-
-    fn client(&self) -> MutexGuard<'_, Arc<OnceCell<Client>>> {
-        self.client.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Closes the connection once its calls have ended. Another call's login continues.
     fn disconnect(&self) {
-        let mut client = self.client();
+        let mut client = lock(&self.client);
         if client.initialized() {
             *client = Arc::default();
         }

@@ -1,11 +1,12 @@
 //! Hedged requests: while an attempt is slow or fails, another one starts, and the first response counts.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use etcd_client::Error;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use health_checks::server::now;
+use health_core::integration::lock;
 use tokio::time::{sleep_until, timeout_at};
 
 use crate::error::{Retry, retry};
@@ -44,7 +45,7 @@ impl Hedge {
             {
                 let (started, response) = (now(), attempt(number));
                 running.push(async move { (number, started, response.await) });
-                due = started + delay(*self.latency(), number);
+                due = started + delay(*lock(&self.0), number);
             }
             let finished = if waiting.is_empty() {
                 running.next().await
@@ -59,7 +60,7 @@ impl Hedge {
                 Some(Retry::Later) => {}
                 Some(Retry::AwaitOthers) => waiting = 0..0,
                 None => {
-                    let mut latency = self.latency();
+                    let mut latency = lock(&self.0);
                     *latency = (now() - started).min(*latency + MAX_LATENCY_STEP);
                     return (result, Some(number));
                 }
@@ -68,10 +69,6 @@ impl Hedge {
                 return (result, None);
             }
         }
-    }
-
-    fn latency(&self) -> MutexGuard<'_, Duration> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

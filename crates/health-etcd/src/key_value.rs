@@ -1,12 +1,13 @@
 //! etcd as a key-value store for `KeyValueCheck`.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use async_trait::async_trait;
 use etcd_client::{LeaseGrantOptions, PutOptions};
 use health_checks::InvalidSettings;
 use health_checks::distributed::KeyValue;
 use health_core::BoxError;
+use health_core::integration::lock;
 
 use crate::connection::ConnectionSource;
 use crate::error::{adapter_error, is_existing_lease, is_not_found};
@@ -37,14 +38,14 @@ impl Leases {
     fn next(&self, key: &str) -> i64 {
         // etcd accepts ids from 1 up.
         let lease = fastrand::i64(1..);
-        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some((key.to_owned(), lease));
+        *lock(&self.last) = Some((key.to_owned(), lease));
         lease
     }
 
     /// The lease of `key`, if `key` was put last. It is kept after a delete, because a grant that
     /// timed out may still take effect.
     fn get(&self, key: &str) -> Option<i64> {
-        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = lock(&self.last);
         let last = last.as_ref().filter(|(put, _)| put == key);
         last.map(|(_, lease)| *lease)
     }

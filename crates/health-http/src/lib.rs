@@ -101,7 +101,6 @@ mod response;
 pub mod server;
 mod service;
 mod startup;
-mod sync;
 
 pub use body::Body;
 pub use drain::{Drain, DrainLayer};

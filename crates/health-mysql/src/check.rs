@@ -1,6 +1,6 @@
 //! The check of one server.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Instant;
 
 use async_trait::async_trait;
@@ -10,6 +10,7 @@ use health_checks::server::{
     self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState,
     StatusLimits, judge,
 };
+use health_core::integration::lock;
 use health_core::{Check, CheckContext, Outcome, Registration};
 
 use crate::NAME;
@@ -188,7 +189,7 @@ impl MysqlCheck {
     }
 
     fn check_commits(&self, status: &Variables) -> Result<(), &'static str> {
-        let mut previous = self.previous.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut previous = lock(&self.previous);
         let blocker = status.write_blocker(&previous);
         previous.clone_from(status);
         blocker.map_or(Ok(()), Err)

@@ -2,7 +2,7 @@
 
 mod synchronous;
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
@@ -11,6 +11,7 @@ use health_checks::server::{
     self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState,
     StatusLimits, judge,
 };
+use health_core::integration::lock;
 use health_core::{Check, CheckContext, Outcome, Registration};
 
 use self::synchronous::SynchronousCommits;
@@ -136,7 +137,7 @@ impl PostgresCheck {
     fn read(&self, response: &ResultSet) -> Option<ServerState> {
         let mut state = state(response)?;
         if state.writable == Some(Ok(())) {
-            let mut commits = self.commits.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut commits = lock(&self.commits);
             state.writable = Some(commits.observe(response.rows.get(1..)?, server::now())?);
         }
         Some(state)

@@ -1,10 +1,11 @@
 //! Key-value stores, and their check: puts a value, gets it, and deletes it.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
+use health_core::integration::lock;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 use tokio::time::{sleep, timeout_at};
 
@@ -259,19 +260,15 @@ impl Check for KeyValueRunner {
 }
 
 impl KeyValueRunner {
-    fn leftover(&self) -> MutexGuard<'_, Option<String>> {
-        self.leftover.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Deletes the key that may exist. With `forget`, it is not deleted again.
     async fn delete(&self, deadline: Deadline, forget: bool) -> Result<(), RoundTripError> {
-        let Some(key) = self.leftover().clone() else {
+        let Some(key) = lock(&self.leftover).clone() else {
             return Ok(());
         };
         let deleting = self.check.store.delete(&key);
         deadline.limit(RoundTripStep::Delete, deleting).await?;
         if forget {
-            *self.leftover() = None;
+            *lock(&self.leftover) = None;
         }
         Ok(())
     }
@@ -291,7 +288,7 @@ impl KeyValueRunner {
         let store = &self.check.store;
         let (key, token) = (self.key(), token::generate());
         // Set before the put, because this future may be dropped during it.
-        *self.leftover() = Some(key.clone());
+        *lock(&self.leftover) = Some(key.clone());
         let sent = clock::instant();
         let putting = store.put(&key, token.as_bytes());
         deadline.limit(RoundTripStep::Put, putting).await?;

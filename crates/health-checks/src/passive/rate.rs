@@ -2,11 +2,11 @@
 
 use std::fmt;
 use std::future::ready;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use health_core::extension::Extension;
-use health_core::integration::{ExtensionState, RequestStats};
+use health_core::integration::{ExtensionState, RequestStats, lock};
 use health_core::{CheckExt, Error, Health, Outcome, Registration, Status, check_fn};
 
 use super::sliding_window::{SampleStats, SlidingWindow};
@@ -265,7 +265,7 @@ struct RequestsExtension {
 impl Extension for RequestsExtension {
     fn state(&self, state: &mut ExtensionState) {
         let now = self.check.recorder.now();
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = lock(&self.cache);
         cache.take_if(|(_, expiry)| *expiry <= now);
         let expiry = now + (self.check.window / 10).min(Duration::from_secs(1));
         state.requests = Some(cache.get_or_insert_with(|| (self.check.stats(), expiry)).0);
@@ -307,20 +307,16 @@ impl RateRecorder {
     /// hour counts as an hour.
     pub fn record(&self, ok: bool, latency: Duration) {
         let now = self.now();
-        self.window().record(now, ok, latency);
+        lock(&self.window).record(now, ok, latency);
     }
 
     fn counts(&self) -> SampleStats {
         let now = self.now();
-        self.window().counts(now)
+        lock(&self.window).counts(now)
     }
 
     pub(super) fn now(&self) -> Duration {
         clock::instant().saturating_duration_since(self.origin)
-    }
-
-    fn window(&self) -> MutexGuard<'_, SlidingWindow> {
-        self.window.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

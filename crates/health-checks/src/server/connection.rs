@@ -3,8 +3,10 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use health_core::integration::lock;
 
 use super::error::{ErrorKind, ServerError, Stage, within};
 use crate::clock;
@@ -80,17 +82,17 @@ impl<C> Default for IdleConnections<C> {
 impl<C> IdleConnections<C> {
     /// Takes a connection, if there is one.
     pub fn take(&self) -> Option<C> {
-        self.lock().connections.pop()
+        lock(&self.0).connections.pop()
     }
 
     /// Keeps `connection` for a later call.
     pub fn keep(&self, connection: C) {
-        self.lock().connections.push(connection);
+        lock(&self.0).connections.push(connection);
     }
 
     /// Whether there is no idle connection.
     pub fn is_empty(&self) -> bool {
-        self.lock().connections.is_empty()
+        lock(&self.0).connections.is_empty()
     }
 
     /// Once a minute, replaces the idle connections with the one that `connect` opens. A check calls this before
@@ -107,15 +109,11 @@ impl<C> IdleConnections<C> {
         connect: impl Future<Output = Result<C, ServerError>>,
     ) -> Result<(), ServerError> {
         let now = clock::instant();
-        if !self.lock().start_renewal(now) {
+        if !lock(&self.0).start_renewal(now) {
             return Ok(());
         }
         let connected = within(now + RENEWAL_TIMEOUT, Stage::Connect, connect).await;
-        self.lock().end_renewal(connected.and_then(|result| result))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Idle<C>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).end_renewal(connected.and_then(|result| result))
     }
 }
 
@@ -181,7 +179,7 @@ impl<T> fmt::Debug for InFlight<T> {
 impl<T> InFlight<T> {
     /// Waits for the query of an earlier run, if there is one, and returns its answer. Cancel safe.
     pub async fn wait(&self) -> Option<T> {
-        let earlier = self.slot().take()?;
+        let earlier = lock(&self.0).take()?;
         Some(self.run(earlier).await)
     }
 
@@ -194,10 +192,6 @@ impl<T> InFlight<T> {
         let answer = running.query.insert(query).await;
         running.query = None;
         answer
-    }
-
-    fn slot(&self) -> MutexGuard<'_, Option<QueryFuture<T>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -213,7 +207,7 @@ impl<T> Drop for Running<'_, T> {
         if let Some(query) = self.query.take()
             && !std::thread::panicking()
         {
-            *self.in_flight.slot() = Some(query);
+            *lock(&self.in_flight.0) = Some(query);
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Runs the queries of a check or a lag source through any SQL client.
 
 use std::error::Error;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 use std::{fmt, io, iter, thread};
 
 use futures_util::FutureExt as _;
 use health_core::BoxError;
-use health_core::integration::{catch_panic, error_chain};
+use health_core::integration::{catch_panic, error_chain, lock};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 
@@ -124,7 +124,7 @@ impl<Row: Send + 'static> CustomClient<Row> {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tasks = lock(&self.tasks);
         while tasks.try_join_next().is_some() {}
         tasks.spawn(task);
     }

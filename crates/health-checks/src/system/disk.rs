@@ -2,8 +2,9 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
+use health_core::integration::lock;
 use health_core::{CheckExt, Outcome, Registration, Status};
 
 use super::mount::Mount;
@@ -240,7 +241,7 @@ impl From<DiskCheck> for Registration {
         let history = Mutex::new(History::default());
         system_check(NAME, move || {
             // No two runs overlap, so a run that hangs with the lock blocks no other.
-            let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut history = lock(&history);
             check.outcome(check.measure(&mut history))
         })
         .description("a file system: mounted, writable, with space left")

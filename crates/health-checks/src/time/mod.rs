@@ -5,10 +5,11 @@ mod sntp;
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::net::Ipv6Addr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use health_core::integration::lock;
 use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
 use tokio::task::JoinSet;
 
@@ -225,7 +226,7 @@ impl NtpServer {
     }
 
     async fn query(&self, deadline: Instant) -> Result<ClockSample, SntpError> {
-        let paused = *self.paused_until();
+        let paused = *lock(&self.paused_until);
         if paused.is_some_and(|end| clock::instant() < end) {
             return Err(SntpError::Paused);
         }
@@ -235,14 +236,8 @@ impl NtpServer {
             Err(SntpError::Denied) => Some(Duration::from_secs(24 * 3600)),
             _ => None,
         };
-        *self.paused_until() = pause.map(|pause| clock::instant() + pause);
+        *lock(&self.paused_until) = pause.map(|pause| clock::instant() + pause);
         result
-    }
-
-    fn paused_until(&self) -> std::sync::MutexGuard<'_, Option<Instant>> {
-        self.paused_until
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

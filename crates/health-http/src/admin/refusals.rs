@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use health_core::Health;
 use health_core::extension::{Extension, Metric};
+use health_core::integration::lock;
 use tokio::time::Instant;
-
-use crate::sync::lock;
 
 const WINDOW: Duration = Duration::from_secs(10 * 60);
 

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use health_core::Health;
 use health_core::extension::{Command, CommandError, Role};
-use health_core::integration::{MaintenanceRequest, audit_log, extension_command, extension_state};
+use health_core::integration::{
+    MaintenanceRequest, audit_log, extension_command, extension_state, lock,
+};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
@@ -20,7 +22,6 @@ use tokio::time::timeout;
 use super::operators::{Operator, OperatorsFile};
 use super::refusals::{Refusals, RefusedTokens};
 use crate::body::Body;
-use crate::sync::lock;
 use crate::{clock, response};
 
 const MAX_BODY: usize = 512 * 1024;

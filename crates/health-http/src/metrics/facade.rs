@@ -5,12 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::{io, mem};
 
 use health_core::extension::{Extension, Metric, MetricKind};
-use health_core::integration::WeakHealth;
+use health_core::integration::{WeakHealth, lock};
 use health_core::{EventKind, Health};
 use metrics::{Label, counter, describe_counter, describe_gauge, gauge};
 
 use super::{collect_weak, update_periodically};
-use crate::sync::lock;
 
 /// Publishes [all metrics](crate::metrics) of the node to the recorder of the `metrics` crate.
 ///

@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex};
 
 use health_core::Health;
 use health_core::extension::{Extension, Metric};
+use health_core::integration::lock;
 use http::StatusCode;
 
 use super::as_float;
 #[cfg(feature = "server")]
 use crate::server::{ServerCounts, Shared};
-use crate::sync::lock;
 
 /// What this crate keeps per node. It is attached to the node, so that every service and exporter finds it.
 #[derive(Debug, Default)]

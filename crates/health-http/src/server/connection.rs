@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
+use health_core::integration::lock;
 use http::header::{CONNECTION, HeaderValue};
 use http::{Request, Response};
 use hyper::body::Incoming;
@@ -20,7 +21,6 @@ use tokio::time::{Instant, sleep_until};
 use super::limits::Limits;
 use crate::body::Body;
 use crate::clock;
-use crate::sync::lock;
 
 /// A connected socket: TCP or Unix.
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -1,11 +1,12 @@
 //! Measures the lag of a replica with a timestamp that is written to a table on its primary.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server;
+use health_core::integration::lock;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::heartbeat_age::HeartbeatAge;
@@ -122,14 +123,6 @@ impl MysqlHeartbeat {
         self
     }
 
-    fn seen(&self) -> MutexGuard<'_, Option<Seen>> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn age(&self) -> MutexGuard<'_, HeartbeatAge> {
-        self.age.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Reads the primary's heartbeat, and writes the next one. Also returns the newest heartbeat.
     async fn beat(
         &self,
@@ -138,8 +131,7 @@ impl MysqlHeartbeat {
     ) -> Result<(Seen, u64), SourceError> {
         let started = server::now();
         let written = self.table.read(&self.primary, primary.id).await?;
-        self.age()
-            .observe(primary.id, written.unwrap_or(0), started);
+        lock(&self.age).observe(primary.id, written.unwrap_or(0), started);
         let newest = if !self.writes {
             written.ok_or_else(|| SourceError::new("the primary has no heartbeat"))?
         } else if primary.is_writable {
@@ -160,7 +152,7 @@ impl MysqlHeartbeat {
             last,
             since: unchanged.map_or(now, |seen| seen.since),
         };
-        *self.seen() = Some(seen);
+        *lock(&self.seen) = Some(seen);
         if now.saturating_duration_since(seen.since) > self.silence {
             return Err(SourceError::new(format!(
                 "the heartbeat on the primary has not changed for more than {:?}",
@@ -199,7 +191,7 @@ impl LagSource for MysqlHeartbeat {
     /// to apply a heartbeat, and the position of the leader is that of the moment of the write.
     async fn poll(&self) -> Result<Readings, SourceError> {
         // A poll that fails or is cancelled leaves a gap in the heartbeats.
-        let previous = self.seen().take();
+        let previous = lock(&self.seen).take();
         let replica = Server::query(&self.replica).await?;
         let primary = Server::query_primary(&self.primary).await?;
         if replica.has_become(&primary) {
@@ -231,7 +223,8 @@ impl LagSource for MysqlHeartbeat {
         let server_reports_lag = channel.is_some_and(|channel| channel.seconds_behind > Some(0));
         let reports_distance = !self.writes || (previous.is_some() && !server_reports_lag);
         // The replica may lack every write after its heartbeat.
-        let complete_until = applied.and_then(|heartbeat| self.age().complete_until(heartbeat));
+        let complete_until =
+            applied.and_then(|heartbeat| lock(&self.age).complete_until(heartbeat));
         let age = complete_until.map(|instant| server::now().saturating_duration_since(instant));
         let sample = seen.sample(applied, reports_distance);
         let sample = sample.map(|sample| sample.possible_lag(age.unwrap_or(Duration::MAX)));

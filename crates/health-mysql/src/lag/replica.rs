@@ -1,9 +1,10 @@
 //! Measures the lag of a replica from its replication positions.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
+use health_core::integration::lock;
 use health_lag::{Expected, LagSource, Readings, Sample, SourceError};
 
 use super::heartbeat_table::HeartbeatTable;
@@ -115,7 +116,7 @@ impl MysqlReplica {
         let all = received.union(&found.applied);
         let counts_all = replica.channels.len() == 1 && all.origins() <= 1;
         let leader = if counts_all { &all } else { received };
-        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut progress = lock(&self.progress);
         Ok(progress
             .sample(leader, &found)
             .epoch(channel.primary_id)
@@ -145,7 +146,7 @@ impl MysqlReplica {
         if !found.are_from_primary {
             check_follows(channel, primary)?;
         }
-        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut progress = lock(&self.progress);
         Ok(progress
             .sample(&written.written(), &found)
             .epoch(primary.id))

@@ -2,13 +2,14 @@
 
 use std::collections::HashMap;
 use std::mem;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidSettings;
 use health_checks::server;
+use health_core::integration::lock;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::partial_record::FlushPosition;
@@ -126,7 +127,7 @@ impl PostgresPrimary {
         let (primary, standbys) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
         let mut readings = Readings::new().leader(end, timeline);
-        let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut history = lock(&self.history);
         history
             .flush
             .observe(end, text(primary, 2)?.unwrap_or_default());

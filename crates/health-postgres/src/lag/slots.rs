@@ -1,11 +1,12 @@
 //! Replication slots: what their consumers have confirmed, and how much of the log they retain.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidSettings;
+use health_core::integration::lock;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
 use super::partial_record::FlushPosition;
@@ -111,7 +112,7 @@ impl PostgresSlots {
         let (primary, slots) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
         let mut readings = Readings::new().leader(end, timeline);
-        let flush = &mut *self.flush.lock().unwrap_or_else(PoisonError::into_inner);
+        let flush = &mut *lock(&self.flush);
         flush.observe(end, text(primary, 2)?.unwrap_or_default());
         for row in slots {
             let slot = Slot::read(row)?;
