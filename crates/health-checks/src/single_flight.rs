@@ -4,9 +4,8 @@
 
 use std::io;
 use std::sync::{Arc, Mutex};
-use std::thread::Builder;
 
-use health_core::integration::lock;
+use health_core::integration::{lock, spawn_thread};
 use tokio::sync::watch;
 
 type ResultReceiver<T> = watch::Receiver<Option<Arc<T>>>;
@@ -51,9 +50,8 @@ impl<T: Send + Sync + 'static> SingleFlight<T> {
             return Ok(receiver.clone());
         }
         let (sender, receiver) = watch::channel(None);
-        Builder::new()
-            .name("health-blocking".into())
-            .spawn(move || sender.send(Some(Arc::new(work()))))?;
+        let call = move || drop(sender.send(Some(Arc::new(work()))));
+        spawn_thread("health-blocking", call)?;
         *last = Some(receiver.clone());
         Ok(receiver)
     }

@@ -131,8 +131,7 @@ fn update_periodically(
         }
         update();
     };
-    let builder = thread::Builder::new().name("health-metrics".to_owned());
-    builder.spawn(run).map(drop)
+    health_core::integration::spawn_thread("health-metrics", run)
 }
 
 fn built_in_metrics(health: &Health) -> Vec<Metric> {

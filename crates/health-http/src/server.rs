@@ -19,8 +19,8 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::sync::mpsc;
-use std::thread;
 
+use health_core::integration::spawn_thread;
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::service::Service;
@@ -100,8 +100,7 @@ where
                 }
             }
         };
-        let thread = thread::Builder::new().name("health-http".to_owned());
-        thread.spawn(run)?;
+        spawn_thread("health-http", run)?;
         let gone = |_| io::Error::other("the server's thread panicked");
         started.recv().map_err(gone)?
     }

@@ -3,11 +3,11 @@
 use std::error::Error;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
-use std::{fmt, io, iter, thread};
+use std::{fmt, io, iter};
 
 use futures_util::FutureExt as _;
 use health_core::BoxError;
-use health_core::integration::{catch_panic, error_chain, lock};
+use health_core::integration::{catch_panic, error_chain, lock, spawn_thread};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 
@@ -83,9 +83,7 @@ impl<Row: Send + 'static> CustomClient<Row> {
             let (sender, result) = oneshot::channel();
             let call = async move { sender.send(isolate(|| async { query(&sql) }).await) };
             // A runtime cannot shut down while a call hangs in its blocking pool.
-            thread::Builder::new()
-                .name("health-blocking".into())
-                .spawn(|| call.now_or_never())?;
+            spawn_thread("health-blocking", || drop(call.now_or_never()))?;
             result.await?
         })
     }
