@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::duration::millis;
+use health_core::integration::millis;
 
 /// The monotonic clock. Within a tokio runtime whose clock is paused, it is paused as well.
 pub(crate) fn instant() -> Instant {

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use health_core::integration::millis;
+
 /// A century. Longer durations are not displayed.
 const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
@@ -29,11 +31,6 @@ impl fmt::Display for HumanDuration {
             write!(f, "{ms} ms")
         }
     }
-}
-
-/// Converts to milliseconds for a detail, rounded to microseconds.
-pub(crate) fn millis(duration: Duration) -> f64 {
-    (duration.as_secs_f64() * 1e6).round() / 1e3
 }
 
 #[cfg(test)]

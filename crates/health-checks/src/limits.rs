@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use health_core::Status;
+use health_core::integration::to_f64;
 
 use crate::validation::Validation;
 
@@ -115,15 +116,6 @@ impl fmt::Display for HumanNumber {
             write!(f, "{}", (self.0 * 1e6).round() / 1e6)
         }
     }
-}
-
-/// Converts a count to `f64`.
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "an error of one part in 10^15 does not matter"
-)]
-pub fn to_f64(count: u64) -> f64 {
-    count as f64
 }
 
 /// The part of `total` that is not available; NaN if `total` is 0.

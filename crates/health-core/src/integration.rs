@@ -1,5 +1,6 @@
 //! What the other crates of this toolkit build on. This module is outside semver, so they depend on an exact version.
 
+mod convert;
 #[cfg(feature = "deserialize")]
 pub mod duration;
 pub mod json;
@@ -32,6 +33,7 @@ pub use crate::health::extensions::{
     extension_metrics, extension_sections, extension_state,
 };
 pub use crate::health::maintenance::MaintenanceRequest;
+pub use crate::integration::convert::{millis, to_f64};
 pub use crate::integration::requests::{HealthResponse, RequestGuard, requests_finished};
 pub use crate::integration::task::TaskOutput;
 pub use crate::integration::worker::{HangDetector, Worker, WorkerControl};

@@ -39,7 +39,7 @@ use std::time::{Duration, SystemTime};
 use std::{io, thread};
 
 use health_core::extension::{Metric, MetricSample};
-use health_core::integration::{WeakHealth, extension_metrics};
+use health_core::integration::{WeakHealth, extension_metrics, spawn_thread, to_f64};
 use health_core::model::ReadinessOverride;
 use health_core::{Health, NodeStatus, Probe, Report, Status};
 use tokio::runtime::Handle;
@@ -131,7 +131,7 @@ fn update_periodically(
         }
         update();
     };
-    health_core::integration::spawn_thread("health-metrics", run)
+    spawn_thread("health-metrics", run)
 }
 
 fn built_in_metrics(health: &Health) -> Vec<Metric> {
@@ -202,17 +202,17 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
         };
         ([name, check.spec().impact().as_str(), status], 1.0)
     });
-    let failures = checks().map(|(name, check)| ([name], as_float(check.consecutive_failures())));
+    let failures = checks().map(|(name, check)| ([name], to_f64(check.consecutive_failures())));
     let durations =
         checks().filter_map(|(name, check)| Some(([name], check.latency()?.as_secs_f64())));
     let runs = checks().flat_map(|(name, check)| {
         let totals = &check.totals();
         [
-            ([name, "healthy"], as_float(totals.healthy)),
-            ([name, "degraded"], as_float(totals.degraded)),
-            ([name, "unhealthy"], as_float(totals.unhealthy)),
-            ([name, "timeout"], as_float(totals.timeouts)),
-            ([name, "panic"], as_float(totals.panics)),
+            ([name, "healthy"], to_f64(totals.healthy)),
+            ([name, "degraded"], to_f64(totals.degraded)),
+            ([name, "unhealthy"], to_f64(totals.unhealthy)),
+            ([name, "timeout"], to_f64(totals.timeouts)),
+            ([name, "panic"], to_f64(totals.panics)),
         ]
     });
     vec![
@@ -234,12 +234,4 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
         Metric::counter("health_check_runs_total", "Results of the check.")
             .series(["check", "outcome"], runs),
     ]
-}
-
-#[allow(
-    clippy::cast_precision_loss,
-    reason = "Prometheus has no integers; exact up to 2^53"
-)]
-fn as_float(count: u64) -> f64 {
-    count as f64
 }

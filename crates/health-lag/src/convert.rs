@@ -4,12 +4,6 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Serialize, Serializer};
 
-/// A count as a float, to 53 bits.
-#[expect(clippy::cast_precision_loss, reason = "the callers need no more")]
-pub(crate) fn float(count: u64) -> f64 {
-    count as f64
-}
-
 /// A float as a whole number, rounded; 0 for NaN and negative numbers.
 #[expect(
     clippy::cast_possible_truncation,

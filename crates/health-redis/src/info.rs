@@ -1,6 +1,7 @@
 //! Reads what the server answers to `INFO`.
 
-use health_checks::server::{DatabaseRole, ErrorKind, ServerError, to_f64};
+use health_checks::server::{DatabaseRole, ErrorKind, ServerError};
+use health_core::integration::to_f64;
 use redis::{FromRedisValue, InfoDict};
 
 use crate::connection::ConnectionSource;

@@ -4,11 +4,12 @@ use std::fmt;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
+use health_core::integration::millis;
 use health_core::{BoxError, CheckContext, Outcome, Status};
 use tokio::time::timeout_at;
 
 use crate::clock;
-use crate::duration::{HumanDuration, millis};
+use crate::duration::HumanDuration;
 use crate::limits::StatusLimits;
 use crate::validation::Validation;
 

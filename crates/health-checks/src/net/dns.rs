@@ -4,12 +4,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use health_core::integration::to_f64;
 use health_core::{Check, CheckContext, CheckExt, Outcome, Registration, Status};
 
 use super::connect::{deadline, failed, resolve};
 use crate::clock;
 use crate::endpoint::{Quoted, is_name};
-use crate::limits::{StatusLimits, to_f64};
+use crate::limits::StatusLimits;
 use crate::resolver::Resolver;
 use crate::validation::require;
 

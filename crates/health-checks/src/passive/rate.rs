@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use health_core::extension::Extension;
-use health_core::integration::{ExtensionState, RequestStats, lock};
+use health_core::integration::{ExtensionState, RequestStats, lock, millis, to_f64};
 use health_core::{CheckExt, Error, Health, Outcome, Registration, Status, check_fn};
 
 use super::sliding_window::{SampleStats, SlidingWindow};
 use crate::clock;
-use crate::duration::{HumanDuration, millis};
-use crate::limits::{FRACTIONS, HumanNumber, StatusLimits, fine_percent, to_f64};
+use crate::duration::HumanDuration;
+use crate::limits::{FRACTIONS, HumanNumber, StatusLimits, fine_percent};
 use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "rate";

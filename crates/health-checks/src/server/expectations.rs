@@ -2,9 +2,10 @@
 
 use std::fmt;
 
+use health_core::integration::to_f64;
 use health_core::{Outcome, Status};
 
-use crate::limits::{FRACTIONS, StatusLimits, percent, to_f64};
+use crate::limits::{FRACTIONS, StatusLimits, percent};
 use crate::validation::Validation;
 
 /// Fractions of the connections that may be used.

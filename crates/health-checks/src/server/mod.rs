@@ -60,7 +60,7 @@ pub use query::{Query, QueryResult};
 // What only this toolkit's server crates use. It is not covered by semver.
 #[doc(hidden)]
 pub use {
-    crate::limits::{FRACTIONS, StatusLimits, percent, to_f64},
+    crate::limits::{FRACTIONS, StatusLimits, percent},
     crate::resolver::Resolver,
     crate::validation::Validation,
     connection::{IdleConnections, InFlight, QueryFuture, with_connection},

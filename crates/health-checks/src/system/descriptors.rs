@@ -2,10 +2,11 @@
 
 use std::io;
 
+use health_core::integration::to_f64;
 use health_core::{CheckExt, Outcome, Registration};
 
 use super::{process, system_check};
-use crate::limits::{FRACTIONS, StatusLimits, percent, to_f64};
+use crate::limits::{FRACTIONS, StatusLimits, percent};
 use crate::validation::Validated;
 
 const NAME: &str = "descriptors";

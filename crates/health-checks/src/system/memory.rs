@@ -3,10 +3,11 @@
 use std::io;
 use std::path::Path;
 
+use health_core::integration::to_f64;
 use health_core::{CheckExt, Outcome, Registration};
 
 use super::{cgroup, process, system_check};
-use crate::limits::{FRACTIONS, StatusLimits, percent, to_f64};
+use crate::limits::{FRACTIONS, StatusLimits, percent};
 use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "memory";

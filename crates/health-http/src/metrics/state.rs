@@ -5,10 +5,9 @@ use std::sync::{Arc, Mutex};
 
 use health_core::Health;
 use health_core::extension::{Extension, Metric};
-use health_core::integration::lock;
+use health_core::integration::{lock, to_f64};
 use http::StatusCode;
 
-use super::as_float;
 #[cfg(feature = "server")]
 use crate::server::{ServerCounts, Shared};
 
@@ -54,7 +53,7 @@ impl MetricsState {
         let requests = lock(&self.requests).clone();
         let requests = requests
             .iter()
-            .map(|((code, route), count)| ([code.as_str(), *route], as_float(*count)));
+            .map(|((code, route), count)| ([code.as_str(), *route], to_f64(*count)));
         let help = "Requests answered, by route and status code.";
         let counter = Metric::counter("health_http_requests_total", help);
         let metrics = vec![counter.series(["code", "route"], requests)];
@@ -71,13 +70,13 @@ fn server_metrics(servers: &[Arc<Shared>]) -> Vec<Metric> {
         return Vec::new();
     }
     let sum = |count: fn(ServerCounts) -> u64| {
-        as_float(servers.iter().map(|server| count(server.counts())).sum())
+        to_f64(servers.iter().map(|server| count(server.counts())).sum())
     };
     let open = servers
         .iter()
         .map(|server| server.open_connections() as u64);
     vec![
-        Metric::gauge("health_http_connections", "Open connections.").value(as_float(open.sum())),
+        Metric::gauge("health_http_connections", "Open connections.").value(to_f64(open.sum())),
         Metric::counter(
             "health_http_connections_accepted_total",
             "Connections accepted.",

@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
+use health_core::integration::millis;
 use health_core::{
     CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Status,
     extension::Row,
@@ -209,10 +210,6 @@ fn schedule(check: &CheckState) -> String {
 fn unix_millis(time: SystemTime) -> u64 {
     let since = time.duration_since(SystemTime::UNIX_EPOCH);
     u64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
-}
-
-fn millis(time: Duration) -> f64 {
-    (time.as_secs_f64() * 1e6).round() / 1e3
 }
 
 impl Runs {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use health_core::integration::to_f64;
 use serde::Serialize;
 
-use crate::convert::float;
 use crate::measure::sample::{Evidence, Lag};
 use crate::policy::LagPolicy;
 
@@ -50,7 +50,8 @@ impl Level {
     fn of(observation: &Observation, policy: &LagPolicy, factor: f64) -> Self {
         let reaches = |lag: Duration, backlog: Option<u64>| {
             observation.lag.duration() >= lag.mul_f64(factor)
-                || backlog.is_some_and(|limit| float(observation.backlog) >= float(limit) * factor)
+                || backlog
+                    .is_some_and(|limit| to_f64(observation.backlog) >= to_f64(limit) * factor)
         };
         if reaches(policy.critical, policy.critical_backlog) {
             Self::Critical

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::convert::{duration, float};
+use health_core::integration::to_f64;
+
+use crate::convert::duration;
 
 /// Rates are means over about this many seconds, or over three intervals if that is longer.
 const WINDOW_SECONDS: f64 = 10.0;
@@ -46,8 +48,8 @@ impl RateMeter {
         let window = WINDOW_SECONDS.max(WINDOW_INTERVALS * self.interval);
         let decay = window / (window + elapsed);
         self.time = self.time * decay + elapsed;
-        self.leader = self.leader * decay + float(leader.saturating_sub(from_leader));
-        self.applied = self.applied * decay + float(applied.saturating_sub(from_applied));
+        self.leader = self.leader * decay + to_f64(leader.saturating_sub(from_leader));
+        self.applied = self.applied * decay + to_f64(applied.saturating_sub(from_applied));
     }
 
     /// `None` before the second sample.

@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use crate::convert::{float, nanoseconds, round};
+use health_core::integration::to_f64;
+
+use crate::convert::{nanoseconds, round};
 use crate::measure::sample::Lag;
 
 /// The maximum number of points. Each takes 24 bytes, so that a leader stays below 16 KiB.
@@ -30,9 +32,9 @@ struct Point {
 impl Point {
     /// When the leader was last at `position`, between this point and `to`.
     fn time_at(&self, position: u64, to: &Self) -> u64 {
-        let length = float(to.position.saturating_sub(self.position).max(1));
-        let share = float(position.saturating_sub(self.position)) / length;
-        let passed = round(share * float(to.at.saturating_sub(self.at)));
+        let length = to_f64(to.position.saturating_sub(self.position).max(1));
+        let share = to_f64(position.saturating_sub(self.position)) / length;
+        let passed = round(share * to_f64(to.at.saturating_sub(self.at)));
         self.at.saturating_add(passed).min(to.at.max(self.at))
     }
 
@@ -44,7 +46,7 @@ impl Point {
             self.time_at(middle.position, to).abs_diff(middle.at)
         };
         // No error exceeds the length of the segment.
-        (middle.error.max(to.error) + float(moved)).min(float(to.at.saturating_sub(self.at)))
+        (middle.error.max(to.error) + to_f64(moved)).min(to_f64(to.at.saturating_sub(self.at)))
     }
 }
 
@@ -111,9 +113,9 @@ impl PositionTimeline {
     /// When the leader reaches `position` at its latest rate; `None` before the second point.
     pub(crate) fn extrapolate(&self, position: u64) -> Option<Duration> {
         let [from, newest] = self.points.last_chunk()?;
-        let ahead = float(position.saturating_sub(newest.position));
-        let share = ahead / float(newest.position.saturating_sub(from.position).max(1));
-        let passed = round(share * float(newest.at.saturating_sub(from.at)));
+        let ahead = to_f64(position.saturating_sub(newest.position));
+        let share = ahead / to_f64(newest.position.saturating_sub(from.position).max(1));
+        let passed = round(share * to_f64(newest.at.saturating_sub(from.at)));
         Some(Duration::from_nanos(newest.at.saturating_add(passed)))
     }
 
@@ -148,7 +150,7 @@ impl PositionTimeline {
         self.points.dedup_by(|next, middle| {
             if let Some(start) = start {
                 let error = start.error_without(middle, next);
-                if error <= tolerance * float(now.saturating_sub(next.at)) {
+                if error <= tolerance * to_f64(now.saturating_sub(next.at)) {
                     *middle = Point { error, ..*next };
                     return true;
                 }

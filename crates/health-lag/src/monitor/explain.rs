@@ -3,9 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
+use health_core::integration::to_f64;
+
 use crate::alert::AlertKind;
 use crate::alert::level::{Condition, Level};
-use crate::convert::float;
 use crate::measure::sample::{Evidence, Lag};
 use crate::monitor::status::FollowerStatus;
 use crate::policy::LagPolicy;
@@ -210,7 +211,7 @@ fn over_limit(level: Level, status: &FollowerStatus, policy: &LagPolicy) -> Stri
     let (level, lag) = (level.as_str(), status.lag_duration().unwrap_or_default());
     let (distance, shown_limit) = (status.distance(), DisplayDuration(limit));
     match status.backlog.zip(backlog_limit) {
-        Some((backlog, most)) if float(backlog) / float(most) > lag.div_duration_f64(limit) => {
+        Some((backlog, most)) if to_f64(backlog) / to_f64(most) > lag.div_duration_f64(limit) => {
             format!("has a backlog of {backlog} ({level} at {most})")
         }
         _ => format!("{distance} ({level} at {shown_limit})"),

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use health_core::extension::Metric;
+use health_core::integration::to_f64;
 
 use crate::alert::level::{Condition, Level};
 use crate::alert::{AlertEvent, AlertKind};
-use crate::convert::float;
 use crate::monitor::LagMonitor;
 use crate::monitor::status::FollowerStatus;
 use crate::node::check::worst_first;
@@ -71,7 +71,7 @@ fn followers(statuses: &[FollowerStatus]) -> Vec<Metric> {
         gauge(
             "health_lag_behind",
             "Positions or entries not applied yet.",
-            |status| status.behind.map(float),
+            |status| status.behind.map(to_f64),
         ),
         gauge(
             "health_lag_level",
@@ -106,15 +106,15 @@ fn followers(statuses: &[FollowerStatus]) -> Vec<Metric> {
 fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
     let statistics = monitor.statistics();
     let levels = [
-        ([Level::Normal.as_str()], float(statistics.normal)),
-        ([Level::Warning.as_str()], float(statistics.warning)),
-        ([Level::Critical.as_str()], float(statistics.critical)),
-        (["unknown"], float(statistics.unknown)),
+        ([Level::Normal.as_str()], to_f64(statistics.normal)),
+        ([Level::Warning.as_str()], to_f64(statistics.warning)),
+        ([Level::Critical.as_str()], to_f64(statistics.critical)),
+        (["unknown"], to_f64(statistics.unknown)),
     ];
     let events = AlertKind::ALL.iter().flat_map(|&kind| {
         AlertEvent::ALL.iter().map(move |&event| {
             let count = monitor.shared.alerts().count(kind, event);
-            ([kind.as_str(), event.as_str()], float(count))
+            ([kind.as_str(), event.as_str()], to_f64(count))
         })
     });
     vec![
@@ -125,23 +125,23 @@ fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
             "health_lag_followers_not_shown",
             "Followers without series of their own.",
         )
-        .value(float(not_shown as u64)),
+        .value(to_f64(not_shown as u64)),
         Metric::counter("health_lag_samples_total", "Samples taken.")
-            .value(float(statistics.samples)),
+            .value(to_f64(statistics.samples)),
         Metric::counter("health_lag_samples_refused_total", "Samples refused.")
-            .value(float(statistics.refused)),
+            .value(to_f64(statistics.refused)),
         Metric::counter(
             "health_lag_level_changes_total",
             "How often a level changed.",
         )
-        .value(float(statistics.level_changes)),
+        .value(to_f64(statistics.level_changes)),
         Metric::counter("health_lag_alerts_total", "Alerts that fired or resolved.")
             .series(["kind", "event"], events),
         Metric::counter(
             "health_lag_alerts_dropped_total",
             "Alerts that the list dropped because it was full.",
         )
-        .value(float(statistics.alerts_dropped)),
+        .value(to_f64(statistics.alerts_dropped)),
     ]
 }
 
@@ -150,7 +150,7 @@ fn sources(monitor: &LagMonitor) -> [Metric; 2] {
     for source in monitor.sources() {
         let (leader, state) = ([source.leader], source.state.borrow());
         *up.entry(leader.clone()).or_insert(true) &= state.polls > 0 && state.error.is_none();
-        *missing.entry(leader).or_insert(0.0) += float(state.missing as u64);
+        *missing.entry(leader).or_insert(0.0) += to_f64(state.missing as u64);
     }
     let up = up.into_iter().map(|(leader, up)| (leader, up.into()));
     [

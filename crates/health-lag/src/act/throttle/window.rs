@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::convert::float;
+use health_core::integration::to_f64;
 
 /// The rate of a follower that has applied all batches is only a lower bound. Its window is larger by this factor.
 const PROBE_GAIN: f64 = 1.25;
@@ -63,8 +63,8 @@ impl Window {
             created: now,
             last: progress,
             origin: progress.applied,
-            written_batches: history(float(written)),
-            applied_batches: history(float(written)),
+            written_batches: history(to_f64(written)),
+            applied_batches: history(to_f64(written)),
             applied_positions: history(0.0),
             batches: 0.0,
             positions: 0.0,
@@ -83,16 +83,16 @@ impl Window {
             return;
         }
         self.last = progress;
-        self.written_batches.push(at, float(written));
+        self.written_batches.push(at, to_f64(written));
         // Some servers report progress rarely. The next step then counts for the whole time since the previous one.
         if progress.behind > 0 && progress.applied == last.applied {
             return;
         }
         let batches = self.written_batches.value_at(progress.applied_until());
-        let positions = float(progress.applied - self.origin);
+        let positions = to_f64(progress.applied - self.origin);
         // Progress within a batch does not count: PostgreSQL, for one, delays only the commit.
         let has_applied_batch = batches.floor() > self.applied_batches.value_at(at).floor();
-        if has_applied_batch && float(written) - batches <= FEW_BATCHES {
+        if has_applied_batch && to_f64(written) - batches <= FEW_BATCHES {
             self.delays = [self.delays[1], last.lag];
         }
         self.applied_batches.push(at, batches);
@@ -101,7 +101,7 @@ impl Window {
         let start = at.saturating_sub(self.limit / 2);
         self.batches = (batches - self.applied_batches.value_at(start)).max(0.0);
         self.positions = positions - self.applied_positions.value_at(start);
-        if batches >= float(written) {
+        if batches >= to_f64(written) {
             self.batches = (self.batches * PROBE_GAIN).ceil();
             self.positions *= PROBE_GAIN;
         }
@@ -119,10 +119,10 @@ impl Window {
         if applied_until < self.created {
             return false;
         }
-        let backlog = float(started) - self.written_batches.value_at(applied_until);
+        let backlog = to_f64(started) - self.written_batches.value_at(applied_until);
         // A batch may be larger than the window. It starts shortly before the follower runs out of work.
         let fits = backlog + 1.0 <= self.batches || backlog <= self.batches / 4.0;
-        backlog <= 0.0 || (fits && float(self.last.behind) <= self.positions)
+        backlog <= 0.0 || (fits && to_f64(self.last.behind) <= self.positions)
     }
 }
 
@@ -245,7 +245,7 @@ mod tests {
     fn a_history_is_bounded() {
         let mut history = History::new(Duration::from_secs(1), Duration::ZERO, 0.0);
         for step in 1..30_000 {
-            history.push(Duration::from_micros(100 * step), float(step));
+            history.push(Duration::from_micros(100 * step), to_f64(step));
         }
         assert!(history.points.len() <= 2 * RESOLUTION as usize);
         assert!((history.value_at(Duration::from_secs(2)) - 20_000.0).abs() < 0.01);
