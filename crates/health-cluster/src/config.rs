@@ -16,7 +16,7 @@ use tokio::sync::watch::Receiver;
 
 use crate::cluster::Cluster;
 use subscriber::Subscriber;
-use validator::{Validator, spawn_thread};
+use validator::{Validator, on_thread};
 
 impl Cluster {
     /// Registers the shared JSON document `name`, and returns a receiver of its active version.
@@ -76,7 +76,7 @@ impl Cluster {
     where
         T: Default + DeserializeOwned + Send + Sync + 'static,
     {
-        let validator = Validator::new(validate, spawn_thread);
+        let validator = Validator::new(validate, on_thread);
         let (subscriber, receiver) = Subscriber::register(self, name, validator).await?;
         self.health.spawn(subscriber.run());
         Ok(receiver)

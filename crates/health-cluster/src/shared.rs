@@ -1,11 +1,13 @@
 //! The state that the driver, the jobs and the handles of a member share.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::AbortHandle;
-use health_core::integration::{Redaction, RequestStats, WeakHealth, error_chain, extension_state};
+use health_core::integration::{
+    Redaction, RequestStats, WeakHealth, error_chain, extension_state, lock,
+};
 use health_core::{CheckState, CheckStatus, Status};
 use serde::Serialize;
 use tokio::sync::{Notify, broadcast};
@@ -180,12 +182,12 @@ impl State {
 
 impl Shared {
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// The jobs of this member, by name. Take no other lock while the guard lives.
     pub(crate) fn jobs(&self) -> MutexGuard<'_, BTreeMap<String, OwnJob>> {
-        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.jobs)
     }
 
     pub(crate) fn check_state(&self, name: &str) -> Option<Arc<CheckState>> {

@@ -1,10 +1,10 @@
 //! What a member keeps in memory for commands and the audit log.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use health_core::integration::truncate;
+use health_core::integration::{lock, truncate};
 use tokio::sync::Notify;
 
 use super::chain::{Action, AuditKey};
@@ -59,12 +59,12 @@ impl Admin {
     }
 
     pub(super) fn actions(&self) -> MutexGuard<'_, Actions> {
-        self.actions.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.actions)
     }
 
     /// Do not call it while the member's state is locked.
     pub(super) fn applied(&self) -> MutexGuard<'_, Applied> {
-        self.applied.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.applied)
     }
 
     /// Makes the tasks look at the latest heartbeats.

@@ -1,11 +1,11 @@
 //! Parses and validates a document on a dedicated thread, so that a panic or a hang harms nothing.
 
+use std::io;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
-use std::{io, thread};
 
 use futures_util::FutureExt;
-use health_core::integration::catch_panic;
+use health_core::integration::{catch_panic, spawn_thread};
 use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -19,10 +19,9 @@ type Validate<T> = dyn Fn(&T) -> Result<(), String> + Send + Sync;
 /// Starts a call that may block. The simulation runs it in place, because a thread would make a run irreproducible.
 pub(crate) type Spawn = fn(Box<dyn FnOnce() + Send>) -> io::Result<()>;
 
-pub(super) fn spawn_thread(call: Box<dyn FnOnce() + Send>) -> io::Result<()> {
+pub(super) fn on_thread(call: Box<dyn FnOnce() + Send>) -> io::Result<()> {
     // A runtime that shuts down would wait for a call that hangs in its blocking pool.
-    let thread = thread::Builder::new().name("health-validator".to_owned());
-    thread.spawn(call).map(drop)
+    spawn_thread("health-validator", call)
 }
 
 pub(crate) struct Validator<T> {

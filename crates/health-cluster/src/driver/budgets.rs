@@ -1,12 +1,12 @@
 //! Applies the budgets of this node's checks.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use health_core::integration::keep_ready;
+use health_core::integration::{keep_ready, lock};
 use health_core::model::KeptReady;
 use health_core::{CheckState, CheckStatus, Health};
 
@@ -62,10 +62,6 @@ impl<'a> Budgets<'a> {
         }
     }
 
-    fn checks(&self) -> MutexGuard<'_, BTreeMap<String, BudgetedCheck>> {
-        self.checks.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn take_read_request(&self) -> bool {
         self.needs_read.swap(false, Ordering::Relaxed)
     }
@@ -75,7 +71,7 @@ impl<'a> Budgets<'a> {
         let Some(health) = self.shared.health.upgrade() else {
             return;
         };
-        let (report, mut checks) = (health.report(), self.checks());
+        let (report, mut checks) = (health.report(), lock(&self.checks));
         checks.retain(|name, _| report.check(name).is_some());
         let all = report.checks.iter();
         for check in all.filter(|check| check.spec().budget().is_some()) {
@@ -101,7 +97,7 @@ impl<'a> Budgets<'a> {
         if is_summary {
             grace += timings.lease / 2;
         }
-        for (name, tracked) in self.checks().iter_mut() {
+        for (name, tracked) in lock(&self.checks).iter_mut() {
             let Some(check) = health.check_state(name) else {
                 continue;
             };
@@ -166,7 +162,7 @@ impl<'a> Budgets<'a> {
 impl Drop for Budgets<'_> {
     fn drop(&mut self) {
         if let Some(health) = self.shared.health.upgrade() {
-            for name in self.checks().keys() {
+            for name in lock(&self.checks).keys() {
                 keep_ready(&health, name, None);
             }
         }

@@ -1,13 +1,14 @@
 //! Shows the recovery actions on the page and in the metrics.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use health_core::extension::{Extension, Field, Metric, Row, Section};
+use health_core::integration::lock;
 
 /// The actions of this member, by check.
 #[derive(Default)]
-pub(super) struct RecoveryExtension(Mutex<BTreeMap<String, ActionState>>);
+pub(super) struct RecoveryExtension(pub(super) Mutex<BTreeMap<String, ActionState>>);
 
 #[derive(Default)]
 pub(super) struct ActionState {
@@ -18,15 +19,9 @@ pub(super) struct ActionState {
     pub(super) latest: String,
 }
 
-impl RecoveryExtension {
-    pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<String, ActionState>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Extension for RecoveryExtension {
     fn metrics(&self) -> Vec<Metric> {
-        let actions = self.lock();
+        let actions = lock(&self.0);
         let checks = || actions.iter().map(|(check, action)| ([check], action));
         let failing = checks().map(|(labels, action)| (labels, action.failing));
         let runs = checks().map(|(labels, action)| (labels, action.runs.into()));
@@ -45,7 +40,7 @@ impl Extension for RecoveryExtension {
     }
 
     fn section(&self) -> Option<Section> {
-        let actions = self.lock();
+        let actions = lock(&self.0);
         let rows = actions.iter().map(|(check, action)| {
             Row::new(check)
                 .message(&action.latest)

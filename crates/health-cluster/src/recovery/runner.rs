@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::extension::{CriticalFailure, Guard, Symptom};
-use health_core::integration::{catch_panic, error_chain};
+use health_core::integration::{catch_panic, error_chain, lock};
 use health_core::{Error, Impact, Status};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
@@ -74,7 +74,7 @@ impl Cluster {
             .health
             .extension::<RecoveryExtension>()
             .ok_or_else(|| Error::Taken(NAME.to_owned()))?;
-        let mut actions = extension.lock();
+        let mut actions = lock(&extension.0);
         if actions.contains_key(&check) {
             return Err(RecoveryError::Duplicate(check));
         }
@@ -235,7 +235,7 @@ impl Runner {
     }
 
     fn show(&self, change: impl FnOnce(&mut ActionState)) {
-        if let Some(state) = self.extension.lock().get_mut(&self.recovery.check) {
+        if let Some(state) = lock(&self.extension.0).get_mut(&self.recovery.check) {
             change(state);
         }
     }
@@ -247,6 +247,6 @@ fn add(unix_ms: u64, time: Duration) -> u64 {
 
 impl Drop for Runner {
     fn drop(&mut self) {
-        self.extension.lock().remove(&self.recovery.check);
+        lock(&self.extension.0).remove(&self.recovery.check);
     }
 }

@@ -1,9 +1,10 @@
 //! Calls the store with timeouts and backoff, and converts records from and to JSON.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use health_core::integration::lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
@@ -142,10 +143,6 @@ impl StoreClient {
         Err(StoreError::Conflict)
     }
 
-    fn refusals(&self) -> MutexGuard<'_, BTreeMap<CallKind, Refusal>> {
-        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn call<T>(
         &self,
         verb: &'static str,
@@ -154,7 +151,7 @@ impl StoreClient {
         call: impl Future<Output = Result<T, StoreError>>,
     ) -> Result<T, StoreError> {
         let kind = (verb, key.split('/').next().unwrap_or(key).to_owned());
-        let backoff = match self.refusals().get(&kind) {
+        let backoff = match lock(&self.refusals).get(&kind) {
             Some(refusal) if self.clock.now() < refusal.until => {
                 return Err(StoreError::Refused(refusal.message.clone().into()));
             }
@@ -170,9 +167,9 @@ impl StoreClient {
                 until: self.clock.now() + backoff,
                 backoff,
             };
-            self.refusals().insert(kind, refusal);
+            lock(&self.refusals).insert(kind, refusal);
         } else {
-            self.refusals().remove(&kind);
+            lock(&self.refusals).remove(&kind);
         }
         result
     }

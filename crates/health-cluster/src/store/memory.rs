@@ -1,8 +1,9 @@
 //! An in-memory store.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
+use health_core::integration::lock;
 
 use crate::store::{Record, Records, Store, StoreError, Version};
 
@@ -37,17 +38,13 @@ impl MemoryStore {
         Self::default()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Locks the records if that of `key` has the `expected` version.
     fn compare(
         &self,
         key: &str,
         expected: Option<&Version>,
     ) -> Result<MutexGuard<'_, State>, StoreError> {
-        let state = self.lock();
+        let state = lock(&self.0);
         let version = state.records.get(key).map(|record| &record.version);
         (version == expected)
             .then_some(state)
@@ -58,11 +55,11 @@ impl MemoryStore {
 #[async_trait]
 impl Store for MemoryStore {
     async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
-        Ok(self.lock().records.get(key).cloned())
+        Ok(lock(&self.0).records.get(key).cloned())
     }
 
     async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
-        let mut records = self.lock().records.clone();
+        let mut records = lock(&self.0).records.clone();
         records.retain(|key, _| key.starts_with(prefix));
         Ok(records)
     }
