@@ -305,7 +305,7 @@ impl ClusterBuilder {
             requires_quorum: self.requires_quorum,
             events: broadcast::Sender::new(MAX_EVENTS),
             endpoint,
-            store: StoreClient::new(Box::new(store), Arc::clone(&clock)),
+            store: StoreClient::new(Arc::new(store), Arc::clone(&clock), timings.interval),
             clock,
             leadership: terms.leadership(),
             jobs: Mutex::default(),

@@ -69,8 +69,7 @@ async fn withdraw_heartbeat(shared: &Shared) {
         let _ = Heartbeats::default().write(shared, &last).await;
         return;
     }
-    let (key, limit) = (shared.me.key(), shared.timings.interval);
-    let _ = shared.store.delete(&key, limit).await;
+    let _ = shared.store.delete(&shared.me.key()).await;
 }
 
 /// Detaches the member from its node when the task ends, even by a panic.

@@ -67,6 +67,7 @@ pub(crate) struct Shared {
     /// The advertised address and the fingerprint of the peer listener.
     pub(crate) endpoint: Option<(String, String)>,
     pub(crate) clock: Arc<Clock>,
+    /// Its calls time out after an interval.
     pub(crate) store: StoreClient,
     #[cfg(feature = "admin")]
     pub(crate) admin: crate::admin::state::Admin,

@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use super::chain::{self, Entry, Segments};
 use super::state::RECENT;
+use super::store;
 use crate::clock::rfc3339;
 use crate::shared::Shared;
 use crate::store::{StoreError, Version, keys};
@@ -81,7 +82,6 @@ pub(crate) async fn flush(shared: &Shared) -> Result<(), StoreError> {
 
 /// Appends queued actions with one compare-and-set.
 async fn append(shared: &Shared, latest: &mut Option<u64>) -> Result<(), StoreError> {
-    let (store, limit) = (&shared.store, shared.timings.lease);
     let (mut segments, versions) = read_end(shared, *latest).await?;
     // The response to an earlier write may have been lost.
     acknowledge(shared, &segments);
@@ -89,13 +89,13 @@ async fn append(shared: &Shared, latest: &mut Option<u64>) -> Result<(), StoreEr
     if let Some(signing_key) = shared.admin.keys.last().filter(|_| !queued.is_empty()) {
         let segment = chain::append(&mut segments, queued, signing_key);
         let (version, entries) = (versions.get(&segment), segments.get(&segment));
-        store.put(&key(segment), version, &entries, limit).await?;
+        store(shared).put(&key(segment), version, &entries).await?;
         *latest = Some(segment);
         acknowledge(shared, &segments);
     }
     for (expired, _) in segments.range(..chain::oldest_retained(&segments)) {
         // After a failure, the start of the next segment tries again.
-        let _ = store.delete(&key(*expired), limit).await;
+        let _ = store(shared).delete(&key(*expired)).await;
     }
     Ok(())
 }
@@ -127,9 +127,8 @@ type Snapshot = (Segments, BTreeMap<u64, Version>);
 
 /// Reads the `latest` segment if it still has room, and otherwise all segments.
 async fn read_end(shared: &Shared, latest: Option<u64>) -> Result<Snapshot, StoreError> {
-    let (store, limit) = (&shared.store, shared.timings.lease);
     if let Some(segment) = latest {
-        match store.get::<Vec<Entry>>(&key(segment), limit).await {
+        match store(shared).get::<Vec<Entry>>(&key(segment)).await {
             Ok(Some((version, entries))) if chain::next_in(segment, &entries).is_some() => {
                 return Ok(([(segment, entries)].into(), [(segment, version)].into()));
             }
@@ -141,8 +140,7 @@ async fn read_end(shared: &Shared, latest: Option<u64>) -> Result<Snapshot, Stor
 }
 
 async fn read_all(shared: &Shared) -> Result<Snapshot, StoreError> {
-    let (store, limit) = (&shared.store, shared.timings.lease);
-    let records = store.records(keys::AUDIT, limit).await?;
+    let records = store(shared).records(keys::AUDIT).await?;
     let segments = records.into_iter().filter_map(|(name, record)| {
         let segment = u64::from(name.strip_prefix(keys::AUDIT)?.parse::<u32>().ok()?);
         let entries: Vec<Entry> = serde_json::from_slice(&record.value).unwrap_or_default();
@@ -152,11 +150,10 @@ async fn read_all(shared: &Shared) -> Result<Snapshot, StoreError> {
 }
 
 async fn fetch_recent(shared: &Shared, newest: u64) -> Result<(), StoreError> {
-    let (store, limit) = (&shared.store, shared.timings.lease);
     let oldest = newest.saturating_sub(RECENT as u64);
     let mut entries = Vec::new();
     for segment in chain::segment_of(oldest)..=chain::segment_of(newest) {
-        let record = store.get::<Vec<Entry>>(&key(segment), limit).await?;
+        let record = store(shared).get::<Vec<Entry>>(&key(segment)).await?;
         entries.extend(record.into_iter().flat_map(|(_, entries)| entries));
     }
     let recent = entries.into_iter().rev().take(RECENT);

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::desired::DesiredState;
-use super::{audit, reconciler};
+use super::{audit, reconciler, store};
 use crate::leader::election::LeaseRecord;
 use crate::membership::member::{Heartbeat, Member};
 use crate::shared::Shared;
@@ -141,8 +141,7 @@ fn describe(member: &Member, on: bool) -> Result<Value, String> {
 }
 
 async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
-    let (store, limit) = (&shared.store, shared.timings.lease);
-    let lease = store.get::<LeaseRecord>(keys::LEADER, limit).await;
+    let lease = store(&shared).get::<LeaseRecord>(keys::LEADER).await;
     let (leader, epoch) = lease
         .map_err(store_failed)?
         .and_then(|(_, lease)| Some((lease.leader?.name, lease.epoch)))
@@ -180,17 +179,17 @@ async fn change(
     shared: &Shared,
     edit: impl Fn(&mut DesiredState, &[Member]) -> Result<(), String>,
 ) -> Result<DesiredState, String> {
-    let (store, limit) = (&shared.store, shared.timings.lease);
+    let store = store(shared);
     let may_be_stored = AtomicBool::new(false);
     let attempt = || async {
         let announced = reconciler::announced(shared);
-        let stored = store.get::<DesiredState>(keys::DESIRED, limit).await;
+        let stored = store.get::<DesiredState>(keys::DESIRED).await;
         let (version, desired) = stored.map_err(store_failed)?.unzip();
         let (mut desired, members) = (desired.unwrap_or_default(), read_members(shared).await?);
         edit(&mut desired, &members)?;
         desired.revise(announced);
         let before = may_be_stored.swap(true, Ordering::Relaxed);
-        let written = store.put(keys::DESIRED, version.as_ref(), &desired, limit);
+        let written = store.put(keys::DESIRED, version.as_ref(), &desired);
         match written.await {
             Ok(_) => {
                 reconciler::apply(shared, &desired, announced);
@@ -218,7 +217,7 @@ async fn change(
 /// Reads the store, because the member list may not show the effect of the latest command yet. A member is ready only
 /// if it is known to run. This member counts with its current state, which may be newer than its heartbeat.
 async fn read_members(shared: &Shared) -> Result<Vec<Member>, String> {
-    let heartbeats = shared.store.list(keys::MEMBERS, shared.timings.lease).await;
+    let heartbeats = store(shared).list(keys::MEMBERS).await;
     let heartbeats: Vec<Heartbeat> = heartbeats.map_err(store_failed)?;
     let (me, now) = (shared.member(), shared.clock.now());
     let state = shared.lock();
@@ -237,7 +236,7 @@ async fn read_members(shared: &Shared) -> Result<Vec<Member>, String> {
 async fn wait_for_heartbeat(shared: &Shared, name: &str, version: u64) -> Option<Heartbeat> {
     let prefix = format!("{}{name}/", keys::MEMBERS);
     let heartbeat = poll(shared, || async {
-        let heartbeats = shared.store.list(&prefix, shared.timings.lease).await;
+        let heartbeats = store(shared).list(&prefix).await;
         let confirms = |heartbeat: &Heartbeat| {
             heartbeat.member.id == name && heartbeat.notices.maintenance >= version
         };

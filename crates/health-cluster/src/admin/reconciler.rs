@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use super::desired::{DesiredState, Maintenance};
 use super::state::Applied;
+use super::store;
 use crate::shared::Shared;
 use crate::store::{StoreError, keys};
 
@@ -117,10 +118,7 @@ pub(super) async fn synchronize(
         }
         desired.clone()
     };
-    let desired = shared
-        .store
-        .update(keys::DESIRED, shared.timings.lease, merge)
-        .await?;
+    let desired = store(shared).update(keys::DESIRED, merge).await?;
     apply(shared, &desired, announced);
     Ok(desired)
 }

@@ -7,6 +7,7 @@ use super::document::{Document, DocumentVersion};
 use crate::membership::member::ConfigState;
 use crate::membership::member_list::Process;
 use crate::shared::Shared;
+use crate::store::client::StoreClient;
 use crate::store::{StoreError, Version, keys};
 
 /// How many former versions are kept. They share this many keys, so none is ever deleted.
@@ -48,8 +49,7 @@ impl DocumentRecords<'_> {
     /// Reads the record. If the store has lost the latest state, this member restores it from its cache.
     pub(super) async fn read(self) -> Result<(Option<Version>, Document), StoreError> {
         let cached = self.cached().unwrap_or_default();
-        let (store, key) = (&self.shared.store, self.key());
-        let (version, stored) = store.get(&key, self.limit()).await?.unzip();
+        let (version, stored) = self.store().get(&self.key()).await?.unzip();
         let stored = stored.unwrap_or_default();
         if !cached.is_newer_than(&stored) {
             self.cache(&stored);
@@ -73,18 +73,16 @@ impl DocumentRecords<'_> {
     ) -> Result<Version, StoreError> {
         // With the clock, revisions do not repeat after the store has lost its records.
         document.revision = self.shared.clock.unix_ms().max(document.revision + 1);
-        let (store, key) = (&self.shared.store, self.key());
-        let version = store.put(&key, expected, document, self.limit()).await?;
+        let version = self.store().put(&self.key(), expected, document).await?;
         self.cache(document);
         Ok(version)
     }
 
     /// Copies the active version into the history, before a write that may replace it.
     pub(super) async fn archive(self, active: &DocumentVersion) -> Result<(), StoreError> {
-        let (store, key) = (&self.shared.store, self.history_key(active.version));
-        let version = store.version(&key, self.limit()).await?;
-        let written = store.put(&key, version.as_ref(), active, self.limit());
-        written.await.map(drop)
+        let (store, key) = (self.store(), self.history_key(active.version));
+        let version = store.version(&key).await?;
+        store.put(&key, version.as_ref(), active).await.map(drop)
     }
 
     /// The active version or a former one, if it is still kept.
@@ -93,11 +91,11 @@ impl DocumentRecords<'_> {
         document: &Document,
         version: u64,
     ) -> Result<Option<DocumentVersion>, StoreError> {
-        let (store, key) = (&self.shared.store, self.history_key(version));
+        let (store, key) = (self.store(), self.history_key(version));
         let found = match version {
             0 => Some(DocumentVersion::default()),
             _ if version >= document.active.version => Some(document.active.clone()),
-            _ => store.get(&key, self.limit()).await?.map(|(_, found)| found),
+            _ => store.get(&key).await?.map(|(_, found)| found),
         };
         Ok(found.filter(|found| found.version == version))
     }
@@ -138,7 +136,8 @@ impl DocumentRecords<'_> {
     }
 
     /// A document is much larger than a heartbeat, so a short interval is not enough.
-    fn limit(self) -> Duration {
-        self.shared.timings.interval.max(Duration::from_secs(1))
+    fn store(self) -> StoreClient {
+        let limit = self.shared.timings.interval.max(Duration::from_secs(1));
+        self.shared.store.with_timeout(limit)
     }
 }

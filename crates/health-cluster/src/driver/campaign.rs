@@ -130,7 +130,7 @@ impl Campaign<'_> {
 
     /// Passes `event` to the election, and performs its calls to the store until it waits.
     async fn advance(&mut self, mut event: ElectionEvent) {
-        let (store, lease) = (&self.shared.store, self.shared.timings.lease);
+        let lease = self.shared.timings.lease;
         loop {
             self.election.candidacy = self.candidate.candidacy();
             let now = self.shared.clock.now();
@@ -141,21 +141,19 @@ impl Campaign<'_> {
             let limit = term.map_or(lease / 2, |term| {
                 term.until.saturating_sub(now).min(lease / 4)
             });
+            let store = self.shared.store.with_timeout(limit);
             let result = match action {
                 ElectionAction::Wait(until) => {
                     self.due = until;
                     return;
                 }
-                ElectionAction::Read => {
-                    let read = store.get(keys::LEADER, limit);
-                    read.await.map(ElectionEvent::Read)
-                }
+                ElectionAction::Read => store.get(keys::LEADER).await.map(ElectionEvent::Read),
                 ElectionAction::Write(expected, record) => {
                     if record.leader.is_none() {
                         // The jobs of a term that has ended abruptly may not be dropped yet.
                         let _ = timeout(lease, self.shared.leadership.work_stopped()).await;
                     }
-                    let write = store.put(keys::LEADER, expected.as_ref(), &record, limit);
+                    let write = store.put(keys::LEADER, expected.as_ref(), &record);
                     write.await.map(ElectionEvent::Written)
                 }
             };

@@ -30,8 +30,7 @@ impl Guard for Shared {
             let others = state.member_list.observed(Source::Store, self.clock.now());
             restarts.reserve(request, &others, self.clock.unix_ms())
         };
-        let (store, limit) = (&self.store, self.timings.interval);
-        let decision = store.update(keys::RESTARTS, limit, reserve).await;
+        let decision = self.store.update(keys::RESTARTS, reserve).await;
         decision
             .unwrap_or_else(|error| {
                 let state = self.lock();
@@ -52,8 +51,7 @@ impl Guard for Shared {
 pub(super) async fn release_restart(shared: &Shared, me: &Member) {
     if me.fitness() == Fitness::Ready && std::mem::take(&mut shared.lock().may_be_restarting) {
         let release = |restarts: &mut Restarts| restarts.release(&shared.member());
-        let (store, limit) = (&shared.store, shared.timings.interval);
-        let is_reserved = store.update(keys::RESTARTS, limit, release).await;
+        let is_reserved = shared.store.update(keys::RESTARTS, release).await;
         shared.lock().may_be_restarting |= is_reserved.unwrap_or(true);
     }
 }

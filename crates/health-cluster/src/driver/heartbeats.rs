@@ -91,15 +91,15 @@ impl Heartbeats {
         shared: &Shared,
         me: &Heartbeat,
     ) -> Result<(), StoreError> {
-        let (store, key, limit) = (&shared.store, shared.me.key(), shared.timings.interval);
-        let mut written = store.put(&key, self.version.as_ref(), me, limit).await;
+        let (store, key) = (&shared.store, shared.me.key());
+        let mut written = store.put(&key, self.version.as_ref(), me).await;
         // The response to an earlier write was lost, or the record was deleted.
         if matches!(written, Err(StoreError::Conflict)) {
-            self.version = store.version(&key, limit).await?;
+            self.version = store.version(&key).await?;
             if self.version.is_none() {
-                self.incomplete_until = shared.clock.now() + limit * 2;
+                self.incomplete_until = shared.clock.now() + shared.timings.interval * 2;
             }
-            written = store.put(&key, self.version.as_ref(), me, limit).await;
+            written = store.put(&key, self.version.as_ref(), me).await;
         }
         self.version = Some(written?);
         Ok(())
@@ -110,7 +110,6 @@ impl Heartbeats {
         shared: &Shared,
         reads_all: bool,
     ) -> Result<Option<Source>, StoreError> {
-        let (store, limit) = (&shared.store, shared.timings.interval);
         if shared.clock.now() < self.incomplete_until {
             return Ok(None);
         }
@@ -119,7 +118,7 @@ impl Heartbeats {
             member_list.observe_summary(&self.summary.members, shared.clock.now());
             return Ok(Some(Source::Summary));
         }
-        let heartbeats: Vec<Heartbeat> = store.list(keys::MEMBERS, limit).await?;
+        let heartbeats: Vec<Heartbeat> = shared.store.list(keys::MEMBERS).await?;
         // The store has lost its records since the write.
         let is_mine = |heartbeat: &Heartbeat| heartbeat.member.incarnation == shared.me.incarnation;
         if !heartbeats.iter().any(is_mine) {
@@ -132,7 +131,6 @@ impl Heartbeats {
 
     /// Whether this member has the summary that a valid lease names.
     async fn fetch_summary(&mut self, shared: &Shared) -> bool {
-        let (store, limit) = (&shared.store, shared.timings.interval);
         let Some((lease_record, expiry)) = shared.lock().leader.clone() else {
             return false;
         };
@@ -146,7 +144,7 @@ impl Heartbeats {
         let is_current =
             |summary: &Summary| summary.epoch == lease_record.epoch && summary.revision >= revision;
         if !is_current(&self.summary)
-            && let Ok(Some((_, summary))) = store.get(keys::SUMMARY, limit).await
+            && let Ok(Some((_, summary))) = shared.store.get(keys::SUMMARY).await
         {
             self.summary = summary;
         }
@@ -178,19 +176,18 @@ impl Heartbeats {
             || self.summary.epoch != epoch
             || self.summary.members != members
         {
-            let (store, limit) = (&shared.store, shared.timings.interval);
             let summary = Summary {
                 epoch,
                 revision,
                 members,
                 aggregates,
             };
-            let version = store.version(keys::SUMMARY, limit).await.ok()?;
+            let version = shared.store.version(keys::SUMMARY).await.ok()?;
             // A former leader must not overwrite the summary of its successor.
             if shared.leadership.epoch() != Some(epoch) {
                 return None;
             }
-            let write = store.put(keys::SUMMARY, version.as_ref(), &summary, limit);
+            let write = shared.store.put(keys::SUMMARY, version.as_ref(), &summary);
             write.await.ok()?;
             (self.summary, self.summary_age) = (summary, 0);
         }
@@ -204,10 +201,9 @@ async fn delete_gone(shared: &Shared) -> Result<(), StoreError> {
     if shared.is_watching_config() {
         return Ok(());
     }
-    let (store, limit) = (&shared.store, shared.timings.interval);
     let gone = shared.lock().member_list.gone();
     for member in gone {
-        store.delete(&member.key(), limit).await?;
+        shared.store.delete(&member.key()).await?;
     }
     Ok(())
 }

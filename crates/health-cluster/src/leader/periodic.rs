@@ -94,8 +94,7 @@ impl Schedule<'_> {
     }
 
     async fn read(&mut self) -> Result<(), StoreError> {
-        let (store, limit) = (&self.shared.store, self.shared.timings.interval);
-        let (version, record) = store.get(&self.key, limit).await?.unzip();
+        let (version, record) = self.shared.store.get(&self.key).await?.unzip();
         (self.version, self.record) = (version, record.unwrap_or_default());
         if self.record.epoch == self.epoch {
             // The response to this member's own start was lost, so that round was never called.
@@ -164,8 +163,7 @@ impl Schedule<'_> {
     async fn overwrite(&mut self) {
         while let Err(error) = self.write().await {
             self.back_off("cannot store its result", &error).await;
-            let limit = self.shared.timings.interval;
-            if let Ok(version) = self.shared.store.version(&self.key, limit).await {
+            if let Ok(version) = self.shared.store.version(&self.key).await {
                 self.version = version;
             }
         }
@@ -176,8 +174,8 @@ impl Schedule<'_> {
         self.record.epoch = self.epoch;
         let (store, timings) = (&self.shared.store, self.shared.timings);
         // Unlike a heartbeat, this write is durable, so it may take as long as a renewal of the lease.
-        let limit = timings.interval.max(timings.lease / 4);
-        let written = store.put(&self.key, self.version.as_ref(), &self.record, limit);
+        let store = store.with_timeout(timings.interval.max(timings.lease / 4));
+        let written = store.put(&self.key, self.version.as_ref(), &self.record);
         self.version = Some(written.await?);
         Ok(())
     }

@@ -160,7 +160,7 @@ impl Runner {
     /// Starts the cooldown if the action may run. Returns false during a cooldown, after a veto, or if the store fails.
     async fn acquire(&self, symptom: &Symptom) -> bool {
         let (shared, recovery) = (&self.shared, &self.recovery);
-        let (limit, now) = (shared.timings.interval, self.unix_ms());
+        let now = self.unix_ms();
         let is_local = recovery.trigger == Trigger::Errors;
         let mode = if recovery.is_dry_run {
             "dry-run"
@@ -171,7 +171,7 @@ impl Runner {
         let key = format!("{mode}/{}/{member}", recovery.check);
         if is_local && !recovery.is_dry_run {
             // A member in its cooldown must not take the turn of another one.
-            let Ok(stored) = shared.store.get::<Cooldowns>(keys::COOLDOWNS, limit).await else {
+            let Ok(stored) = shared.store.get::<Cooldowns>(keys::COOLDOWNS).await else {
                 return false;
             };
             if stored.is_some_and(|(_, cooldowns)| cooldowns.ends.get(&key) > Some(&now)) {
@@ -190,7 +190,7 @@ impl Runner {
             ends.entry(key.clone()).or_insert(end);
             is_over
         };
-        let started = shared.store.update(keys::COOLDOWNS, limit, start).await;
+        let started = shared.store.update(keys::COOLDOWNS, start).await;
         started.unwrap_or(false)
     }
 

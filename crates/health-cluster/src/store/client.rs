@@ -21,10 +21,14 @@ const RETRIES: usize = 5;
 /// A verb and the first segment of a key. A store may refuse one kind of call and allow the others.
 type CallKind = (&'static str, String);
 
+/// Clones share their backoff.
+#[derive(Clone)]
 pub(crate) struct StoreClient {
-    store: Box<dyn Store>,
+    store: Arc<dyn Store>,
     clock: Arc<Clock>,
-    refusals: Mutex<BTreeMap<CallKind, Refusal>>,
+    /// The timeout of each call.
+    limit: Duration,
+    refusals: Arc<Mutex<BTreeMap<CallKind, Refusal>>>,
 }
 
 struct Refusal {
@@ -35,30 +39,34 @@ struct Refusal {
 }
 
 impl StoreClient {
-    pub(crate) fn new(store: Box<dyn Store>, clock: Arc<Clock>) -> Self {
+    pub(crate) fn new(store: Arc<dyn Store>, clock: Arc<Clock>, limit: Duration) -> Self {
         Self {
             store,
             clock,
-            refusals: Mutex::default(),
+            limit,
+            refusals: Arc::default(),
+        }
+    }
+
+    /// Returns a client whose calls time out after `limit`.
+    pub(crate) fn with_timeout(&self, limit: Duration) -> Self {
+        Self {
+            limit,
+            ..self.clone()
         }
     }
 
     /// The version of a record, even if its value is unreadable.
-    pub(crate) async fn version(
-        &self,
-        key: &str,
-        limit: Duration,
-    ) -> Result<Option<Version>, StoreError> {
-        let record = self.call("get", key, limit, self.store.get(key)).await?;
+    pub(crate) async fn version(&self, key: &str) -> Result<Option<Version>, StoreError> {
+        let record = self.call("get", key, self.store.get(key)).await?;
         Ok(record.map(|record| record.version))
     }
 
     pub(crate) async fn get<T: DeserializeOwned>(
         &self,
         key: &str,
-        limit: Duration,
     ) -> Result<Option<(Version, T)>, StoreError> {
-        let Some(record) = self.call("get", key, limit, self.store.get(key)).await? else {
+        let Some(record) = self.call("get", key, self.store.get(key)).await? else {
             return Ok(None);
         };
         let value = serde_json::from_slice(&record.value).map_err(|error| {
@@ -68,22 +76,16 @@ impl StoreClient {
         Ok(Some((record.version, value)))
     }
 
-    pub(crate) async fn records(
-        &self,
-        prefix: &str,
-        limit: Duration,
-    ) -> Result<Records, StoreError> {
-        self.call("list", prefix, limit, self.store.list(prefix))
-            .await
+    pub(crate) async fn records(&self, prefix: &str) -> Result<Records, StoreError> {
+        self.call("list", prefix, self.store.list(prefix)).await
     }
 
     /// Leaves out unreadable records.
     pub(crate) async fn list<T: DeserializeOwned>(
         &self,
         prefix: &str,
-        limit: Duration,
     ) -> Result<Vec<T>, StoreError> {
-        let records = self.records(prefix, limit).await?;
+        let records = self.records(prefix).await?;
         Ok(records
             .values()
             .filter_map(|record| serde_json::from_slice(&record.value).ok())
@@ -95,10 +97,9 @@ impl StoreClient {
         key: &str,
         expected: Option<&Version>,
         value: &impl Serialize,
-        limit: Duration,
     ) -> Result<Version, StoreError> {
         let value = serde_json::to_vec(value).map_err(|error| StoreError::Refused(error.into()))?;
-        self.call("put", key, limit, self.store.put(key, expected, &value))
+        self.call("put", key, self.store.put(key, expected, &value))
             .await
     }
 
@@ -106,21 +107,20 @@ impl StoreClient {
     pub(crate) async fn update<T, R>(
         &self,
         key: &str,
-        limit: Duration,
         mut change: impl FnMut(&mut T) -> R,
     ) -> Result<R, StoreError>
     where
         T: Clone + Default + PartialEq + Serialize + DeserializeOwned,
     {
         for _ in 0..=RETRIES {
-            let (version, before) = self.get::<T>(key, limit).await?.unzip();
+            let (version, before) = self.get::<T>(key).await?.unzip();
             let before = before.unwrap_or_default();
             let mut value = before.clone();
             let result = change(&mut value);
             if value == before {
                 return Ok(result);
             }
-            match self.put(key, version.as_ref(), &value, limit).await {
+            match self.put(key, version.as_ref(), &value).await {
                 Err(StoreError::Conflict) => {}
                 written => return written.map(|_| result),
             }
@@ -129,13 +129,13 @@ impl StoreClient {
     }
 
     /// Deletes a record, whatever its version.
-    pub(crate) async fn delete(&self, key: &str, limit: Duration) -> Result<(), StoreError> {
+    pub(crate) async fn delete(&self, key: &str) -> Result<(), StoreError> {
         for _ in 0..=RETRIES {
-            let Some(version) = self.version(key, limit).await? else {
+            let Some(version) = self.version(key).await? else {
                 return Ok(());
             };
             let delete = self.store.delete(key, &version);
-            match self.call("delete", key, limit, delete).await {
+            match self.call("delete", key, delete).await {
                 Err(StoreError::Conflict) => {}
                 result => return result,
             }
@@ -147,7 +147,6 @@ impl StoreClient {
         &self,
         verb: &'static str,
         key: &str,
-        limit: Duration,
         call: impl Future<Output = Result<T, StoreError>>,
     ) -> Result<T, StoreError> {
         let kind = (verb, key.split('/').next().unwrap_or(key).to_owned());
@@ -159,8 +158,8 @@ impl StoreClient {
             None => MIN_BACKOFF,
         };
         let timed_out =
-            |_| StoreError::Unavailable(format!("no response within {limit:.0?}").into());
-        let result = timeout(limit, call).await.map_err(timed_out)?;
+            |_| StoreError::Unavailable(format!("no response within {:.0?}", self.limit).into());
+        let result = timeout(self.limit, call).await.map_err(timed_out)?;
         if let Err(StoreError::Refused(error)) = &result {
             let refusal = Refusal {
                 message: error.to_string(),
