@@ -153,8 +153,8 @@ async fn fetch_recent(shared: &Shared, newest: u64) -> Result<(), StoreError> {
     let oldest = newest.saturating_sub(RECENT as u64);
     let mut entries = Vec::new();
     for segment in chain::segment_of(oldest)..=chain::segment_of(newest) {
-        let record = store(shared).get::<Vec<Entry>>(&key(segment)).await?;
-        entries.extend(record.into_iter().flat_map(|(_, entries)| entries));
+        let (_, stored) = store(shared).load::<Vec<Entry>>(&key(segment)).await?;
+        entries.extend(stored);
     }
     let recent = entries.into_iter().rev().take(RECENT);
     shared.admin.actions().recent = recent.map(|entry| entry.action).collect();

@@ -183,10 +183,9 @@ async fn change(
     let may_be_stored = AtomicBool::new(false);
     let attempt = || async {
         let announced = reconciler::announced(shared);
-        let stored = store.get::<DesiredState>(keys::DESIRED).await;
-        let (version, desired) = stored.map_err(store_failed)?.unzip();
-        let (mut desired, members) = (desired.unwrap_or_default(), read_members(shared).await?);
-        edit(&mut desired, &members)?;
+        let stored = store.load::<DesiredState>(keys::DESIRED).await;
+        let (version, mut desired) = stored.map_err(store_failed)?;
+        edit(&mut desired, &read_members(shared).await?)?;
         desired.revise(announced);
         let before = may_be_stored.swap(true, Ordering::Relaxed);
         let written = store.put(keys::DESIRED, version.as_ref(), &desired);

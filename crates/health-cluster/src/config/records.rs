@@ -49,8 +49,7 @@ impl DocumentRecords<'_> {
     /// Reads the record. If the store has lost the latest state, this member restores it from its cache.
     pub(super) async fn read(self) -> Result<(Option<Version>, Document), StoreError> {
         let cached = self.cached().unwrap_or_default();
-        let (version, stored) = self.store().get(&self.key()).await?.unzip();
-        let stored = stored.unwrap_or_default();
+        let (version, stored) = self.store().load(&self.key()).await?;
         if !cached.is_newer_than(&stored) {
             self.cache(&stored);
             return Ok((version, stored));

@@ -94,8 +94,7 @@ impl Schedule<'_> {
     }
 
     async fn read(&mut self) -> Result<(), StoreError> {
-        let (version, record) = self.shared.store.get(&self.key).await?.unzip();
-        (self.version, self.record) = (version, record.unwrap_or_default());
+        (self.version, self.record) = self.shared.store.load(&self.key).await?;
         if self.record.epoch == self.epoch {
             // The response to this member's own start was lost, so that round was never called.
             self.record.cancel_attempt();

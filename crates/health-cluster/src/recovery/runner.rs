@@ -171,10 +171,8 @@ impl Runner {
         let key = format!("{mode}/{}/{member}", recovery.check);
         if is_local && !recovery.is_dry_run {
             // A member in its cooldown must not take the turn of another one.
-            let Ok(stored) = shared.store.get::<Cooldowns>(keys::COOLDOWNS).await else {
-                return false;
-            };
-            if stored.is_some_and(|(_, cooldowns)| cooldowns.ends.get(&key) > Some(&now)) {
+            let stored = shared.store.load::<Cooldowns>(keys::COOLDOWNS).await;
+            if !stored.is_ok_and(|(_, cooldowns)| cooldowns.ends.get(&key) <= Some(&now)) {
                 return false;
             }
             let mut failure = CriticalFailure::new(member, &symptom.check, &symptom.to_string());

@@ -76,6 +76,15 @@ impl StoreClient {
         Ok(Some((record.version, value)))
     }
 
+    /// Reads a record. A missing one has the default value, and no version.
+    pub(crate) async fn load<T: Default + DeserializeOwned>(
+        &self,
+        key: &str,
+    ) -> Result<(Option<Version>, T), StoreError> {
+        let (version, value) = self.get(key).await?.unzip();
+        Ok((version, value.unwrap_or_default()))
+    }
+
     pub(crate) async fn records(&self, prefix: &str) -> Result<Records, StoreError> {
         self.call("list", prefix, self.store.list(prefix)).await
     }
@@ -113,8 +122,7 @@ impl StoreClient {
         T: Clone + Default + PartialEq + Serialize + DeserializeOwned,
     {
         for _ in 0..=RETRIES {
-            let (version, before) = self.get::<T>(key).await?.unzip();
-            let before = before.unwrap_or_default();
+            let (version, before) = self.load::<T>(key).await?;
             let mut value = before.clone();
             let result = change(&mut value);
             if value == before {
