@@ -20,7 +20,6 @@ use crate::membership::member_list::Source;
 use crate::membership::transport::Transport;
 use crate::shared::{NAME, Shared};
 use budgets::Budgets;
-use candidate::Candidate;
 pub(crate) use heartbeats::Heartbeats;
 
 pub(crate) struct Driver {
@@ -40,7 +39,6 @@ impl Driver {
         let shared = &*self.shared;
         let budgets = Budgets::new(shared);
         let _cleanup = Cleanup(shared);
-        let candidate = Candidate::new(shared, self.reporter);
         let others = async {
             tokio::join!(
                 follow_node(shared, &budgets, self.events),
@@ -51,7 +49,7 @@ impl Driver {
         };
         tokio::select! {
             biased;
-            () = campaign::run(shared, &self.terms, candidate) => {}
+            () = campaign::run(shared, &self.terms, self.reporter) => {}
             _ = others => {}
         }
         withdraw_heartbeat(shared).await;

@@ -2,20 +2,23 @@
 
 use std::time::Duration;
 
+use health_core::Reporter;
 use tokio::time::{sleep, timeout};
 
 use super::candidate::Candidate;
+use super::check::ClusterCheck;
 use crate::leader::election::{Election, ElectionAction, ElectionEvent};
 use crate::leader::leadership::{Stop, TermPublisher};
 use crate::shared::Shared;
 use crate::store::{StoreError, keys};
 
 /// Campaigns until the member leaves. A phase that does not apply returns at once.
-pub(super) async fn run(shared: &Shared, terms: &TermPublisher, candidate: Candidate<'_>) {
+pub(super) async fn run(shared: &Shared, terms: &TermPublisher, reporter: Reporter) {
     let mut campaign = Campaign {
         shared,
         terms,
-        candidate,
+        candidate: Candidate::new(shared),
+        check: ClusterCheck::new(shared, reporter),
         election: Election::new(shared.me.clone(), shared.timings.lease),
         due: Duration::ZERO,
         logged_epoch: None,
@@ -36,6 +39,7 @@ struct Campaign<'a> {
     shared: &'a Shared,
     terms: &'a TermPublisher,
     candidate: Candidate<'a>,
+    check: ClusterCheck<'a>,
     election: Election,
     /// When the election wants its next step.
     due: Duration,
@@ -165,7 +169,7 @@ impl Campaign<'_> {
                 Ok(event) => event,
                 Err(StoreError::Conflict) => ElectionEvent::Conflict,
                 Err(error) => {
-                    self.candidate.on_failure(&error);
+                    self.check.observe_failure(&error);
                     let redaction = &self.shared.redaction;
                     self.renewal_error = term.map(|_| redaction.line(&error.to_string()));
                     ElectionEvent::Failed
@@ -181,7 +185,8 @@ impl Campaign<'_> {
         let epoch = term.map(|term| term.epoch);
         self.log_change(epoch);
         self.terms.publish(term);
-        self.candidate.on_step(epoch, now);
+        self.candidate.audit_term(epoch, now);
+        self.check.report();
     }
 
     /// Logs the start of a term, and an end that this member did not choose.

@@ -2,21 +2,18 @@
 
 use std::time::Duration;
 
+use health_core::Probe;
 use health_core::model::{KeptReady, ReadinessOverride};
-use health_core::{Probe, Reporter};
 
-use super::check::ClusterCheck;
 use crate::leader::election::{Candidacy, LeaseRecord};
 use crate::membership::member::{Fitness, Rank};
 use crate::shared::Shared;
-use crate::store::StoreError;
 
 /// How many candidates watch for a handover.
 const SUCCESSORS: usize = 3;
 
 pub(super) struct Candidate<'a> {
     shared: &'a Shared,
-    check: ClusterCheck<'a>,
     fitness: Fitness,
     /// Since when another member has been fitter to lead.
     outranked_since: Option<Duration>,
@@ -24,10 +21,9 @@ pub(super) struct Candidate<'a> {
 }
 
 impl<'a> Candidate<'a> {
-    pub(super) fn new(shared: &'a Shared, reporter: Reporter) -> Self {
+    pub(super) fn new(shared: &'a Shared) -> Self {
         Self {
             shared,
-            check: ClusterCheck::new(shared, reporter),
             fitness: Fitness::Ready,
             outranked_since: None,
             audited_epoch: None,
@@ -121,8 +117,8 @@ impl<'a> Candidate<'a> {
         state.leader = leader.map(|(lease_record, expiry)| (lease_record.clone(), expiry));
     }
 
-    /// Audits a new term, and updates the check `cluster`. `epoch` is this member's, if it leads.
-    pub(super) fn on_step(&mut self, epoch: Option<u64>, now: Duration) {
+    /// Audits a new term. `epoch` is this member's, if it leads.
+    pub(super) fn audit_term(&mut self, epoch: Option<u64>, now: Duration) {
         let shared = self.shared;
         if let Some(epoch) = epoch
             && self.audited_epoch.replace(epoch) != Some(epoch)
@@ -138,12 +134,6 @@ impl<'a> Candidate<'a> {
                     .enqueue(&shared.me, shared.clock.unix_ms(), texts);
             }
         }
-        self.check.report();
-    }
-
-    /// Records a failed call to the store.
-    pub(super) fn on_failure(&mut self, error: &StoreError) {
-        self.check.observe_failure(error);
     }
 }
 
