@@ -85,6 +85,7 @@ pub(crate) struct Shared {
 }
 
 /// What the lock protects. No code of the node or of the user runs under the lock.
+#[derive(Default)]
 pub(crate) struct State {
     pub(crate) member_list: MemberList,
     pub(crate) notices: Notices,
@@ -130,24 +131,10 @@ impl State {
         let (lease, interval) = (timings.lease, timings.interval);
         Self {
             member_list: MemberList::new(me, interval),
-            discovery: None,
             incidents: Incidents::new(interval * 2, lease * 2),
-            events: EventTracker::default(),
-            split_brain: SplitBrain::default(),
-            digests: DigestHistory::default(),
-            aggregates: Aggregates::default(),
             stability: Stability::new(lease),
-            cluster_jobs: ClusterJobs::default(),
-            notices: Notices::default(),
-            leader: None,
-            summary: None,
-            source: None,
-            store_failure: None,
-            delete_refusal: None,
-            logged_reason: String::new(),
             may_be_restarting: true,
-            config: BTreeMap::new(),
-            beat: 0,
+            ..Self::default()
         }
     }
 

@@ -60,7 +60,7 @@ pub(crate) enum IncidentChange {
 }
 
 /// The open incidents.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Incidents {
     /// How long an incident lasts before it is logged, so that the line names all affected members.
     log_delay: Duration,
@@ -82,8 +82,7 @@ impl Incidents {
         Self {
             log_delay,
             takeover_window,
-            open: BTreeMap::new(),
-            faults: Vec::new(),
+            ..Self::default()
         }
     }
 

@@ -20,7 +20,7 @@ const MAX_FAILING: usize = 16;
 pub(crate) const CONFIG_CHECK: &str = "config:";
 
 /// A process that is a member. After a restart it has another incarnation.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct MemberId {
     pub(crate) name: String,
     pub(crate) incarnation: String,

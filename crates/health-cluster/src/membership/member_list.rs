@@ -22,7 +22,7 @@ const GONE_AFTER: Duration = Duration::from_secs(10 * 60);
 const SAMPLE: usize = 12;
 
 /// The other members. All times are by the clock of this member.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct MemberList {
     me: MemberId,
     interval: Duration,
@@ -132,10 +132,7 @@ impl MemberList {
         Self {
             me,
             interval,
-            updated: Duration::ZERO,
-            listed_at: None,
-            others: BTreeMap::new(),
-            expected: BTreeSet::new(),
+            ..Self::default()
         }
     }
 
