@@ -5,6 +5,7 @@ use std::time::Duration;
 use health_core::Probe;
 use health_core::model::{KeptReady, ReadinessOverride};
 
+use crate::clock::millis;
 use crate::leader::election::{Candidacy, LeaseRecord};
 use crate::membership::member::{Fitness, Rank};
 use crate::shared::Shared;
@@ -154,7 +155,7 @@ fn fitness(shared: &Shared) -> Fitness {
 
 /// The time until the next slot of the candidate with this `rank`. Clocks that disagree only make the turns uneven.
 fn next_turn(rank: usize, candidates: usize, slot: Duration, unix_ms: u64) -> Option<Duration> {
-    let slot_ms = u64::try_from(slot.as_millis()).ok()?.max(1);
+    let slot_ms = millis(slot).max(1);
     let period = slot_ms * candidates.min(SUCCESSORS) as u64;
     let elapsed = (unix_ms + slot_ms * rank as u64) % period;
     (rank < SUCCESSORS).then(|| Duration::from_millis(period - elapsed))

@@ -310,9 +310,8 @@ impl MemberList {
 
     /// The other members that are neither silent nor stopping.
     pub(crate) fn live(&self) -> impl Iterator<Item = &Member> {
-        let live = self.current().filter(|entry| !self.is_silent(entry));
-        live.map(|entry| &entry.heartbeat.member)
-            .filter(|member| member.status != CheckStatus::Stopping)
+        let members = self.heartbeats().flatten().map(|other| &other.member);
+        members.filter(|member| member.status != CheckStatus::Stopping)
     }
 
     /// The last known state of each other member, also of a silent one.

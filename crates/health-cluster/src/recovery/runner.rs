@@ -240,7 +240,7 @@ impl Runner {
 }
 
 fn add(unix_ms: u64, time: Duration) -> u64 {
-    unix_ms.saturating_add(time.as_millis().try_into().unwrap_or(u64::MAX))
+    unix_ms.saturating_add(clock::millis(time))
 }
 
 impl Drop for Runner {
