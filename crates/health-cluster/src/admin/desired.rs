@@ -83,7 +83,7 @@ impl DesiredState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::member_list::parse;
+    use crate::membership::member_list::tests::parse;
 
     #[test]
     fn the_later_setting_wins() {

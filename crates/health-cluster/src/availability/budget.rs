@@ -88,7 +88,7 @@ impl Failure<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::member_list::parse;
+    use crate::membership::member_list::tests::parse;
     use KeptReady::{Isolated, NoHealthyMember, Undecided};
 
     const FAILURE: fn() -> Failure<'static> = || Failure {

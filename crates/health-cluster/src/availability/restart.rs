@@ -116,7 +116,7 @@ fn is_away(other: &Observed<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::membership::member_list::parse;
+    use crate::membership::member_list::tests::parse;
 
     fn request(name: &str, share: Option<f64>) -> RestartRequest<'_> {
         RestartRequest {

@@ -608,45 +608,44 @@ fn rotate<T>(items: impl Iterator<Item = T>, round: usize, count: usize) -> Vec<
     items
 }
 
-/// Parses members such as `b c:db,out` for the tables of tests: `out` is unready, `new` is starting, `stop` is
-/// stopping, `maint` is in maintenance, `old` is not fresh, `-` is silent, and any other word is a failing check.
 #[cfg(test)]
-pub(crate) fn parse(members: &str) -> Vec<Observed<'static>> {
-    let members = members.split_whitespace().map(|text| {
-        let (name, words) = text.split_once(':').unwrap_or((text, ""));
-        let has = |word| words.split(',').any(|found| found == word);
-        let member = Member {
-            status: if has("new") {
-                CheckStatus::Starting
-            } else if has("stop") {
-                CheckStatus::Stopping
-            } else {
-                CheckStatus::Healthy
-            },
-            ready: !["out", "new", "stop", "maint"].into_iter().any(has),
-            maintenance: has("maint").then(String::new),
-            critical: ["db", "queue"]
-                .into_iter()
-                .filter(|check| has(check))
-                .map(str::to_owned)
-                .collect(),
-            ..Member::missing(name.to_owned())
-        };
-        Observed {
-            member: Box::leak(Box::new(member)),
-            is_silent: has("-"),
-            is_fresh: !has("-") && !has("old"),
-        }
-    });
-    members.collect()
-}
-
-#[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::ops::Range;
 
     use super::*;
     use crate::membership::member::Fitness;
+
+    /// Parses members such as `b c:db,out` for the tables of tests: `out` is unready, `new` is starting, `stop` is
+    /// stopping, `maint` is in maintenance, `old` is not fresh, `-` is silent, and any other word is a failing check.
+    pub(crate) fn parse(members: &str) -> Vec<Observed<'static>> {
+        let members = members.split_whitespace().map(|text| {
+            let (name, words) = text.split_once(':').unwrap_or((text, ""));
+            let has = |word| words.split(',').any(|found| found == word);
+            let member = Member {
+                status: if has("new") {
+                    CheckStatus::Starting
+                } else if has("stop") {
+                    CheckStatus::Stopping
+                } else {
+                    CheckStatus::Healthy
+                },
+                ready: !["out", "new", "stop", "maint"].into_iter().any(has),
+                maintenance: has("maint").then(String::new),
+                critical: ["db", "queue"]
+                    .into_iter()
+                    .filter(|check| has(check))
+                    .map(str::to_owned)
+                    .collect(),
+                ..Member::missing(name.to_owned())
+            };
+            Observed {
+                member: Box::leak(Box::new(member)),
+                is_silent: has("-"),
+                is_fresh: !has("-") && !has("old"),
+            }
+        });
+        members.collect()
+    }
 
     const SECOND: Duration = Duration::from_secs(1);
 
