@@ -69,7 +69,7 @@ pub fn begin_shutdown_deferring_logs(health: &Health, deadline: Duration) -> Pen
 
 /// Like [`Reporter::set_unhealthy`], but returns the log lines, for a caller that may have logged the failure already.
 pub fn fail_deferring_logs(reporter: &Reporter, message: String) -> PendingLogs {
-    reporter.record(Outcome::unhealthy(message), None)
+    reporter.record_deferring_logs(Outcome::unhealthy(message), None)
 }
 
 /// Whether `probe` would pass if the `excluded` checks were healthy.

@@ -159,14 +159,15 @@ impl Reporter {
 
     /// Reports an outcome with details or a private error. If it has no details, the previous ones stay.
     pub fn report(&self, outcome: impl Into<Outcome>) {
-        self.record(outcome.into(), None).write();
+        self.record_deferring_logs(outcome.into(), None).write();
     }
 
     /// Announces that this part is stopping, so that no more heartbeats are expected. The reporter counts as unhealthy
     /// from now on.
     pub fn set_stopping(&self, message: impl Into<std::borrow::Cow<'static, str>>) {
         let outcome = Outcome::unhealthy(message);
-        self.record(outcome, Some(CheckStatus::Stopping)).write();
+        self.record_deferring_logs(outcome, Some(CheckStatus::Stopping))
+            .write();
     }
 
     /// Sends a heartbeat, which keeps the last report valid. Before the first report it makes the reporter healthy.
@@ -183,7 +184,11 @@ impl Reporter {
     }
 
     /// Records a report, and returns its log lines. `ending` overrides the status.
-    pub(crate) fn record(&self, outcome: Outcome, ending: Option<CheckStatus>) -> PendingLogs {
+    pub(crate) fn record_deferring_logs(
+        &self,
+        outcome: Outcome,
+        ending: Option<CheckStatus>,
+    ) -> PendingLogs {
         let result = Sanitized::new(outcome, &self.shared.redaction);
         self.shared
             .update_deferring_logs(|engine, now| engine.report(self.key, result, ending, now))

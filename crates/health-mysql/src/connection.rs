@@ -55,7 +55,7 @@ impl ConnectionSource {
     /// server, so that the next one follows a failover.
     pub(crate) async fn query_primary(&self, sql: &str, deadline: Instant) -> Response {
         let keep: Keep = |response| match response {
-            Ok(answer) => answer.is_off(0).unwrap_or(true),
+            Ok(result_set) => result_set.is_off(0).unwrap_or(true),
             Err(_) => true,
         };
         self.0.query(sql, deadline, keep).await

@@ -1,4 +1,4 @@
-//! The error type of this crate.
+//! The error type of this crate, and the text of the errors of tasks.
 
 use std::io;
 use std::time::Duration;

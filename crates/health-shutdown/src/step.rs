@@ -128,8 +128,9 @@ impl Step {
     {
         Self::new(name, |cx| async {
             let (send, result) = tokio::sync::oneshot::channel();
-            let run = || send.send(catch_unwind(AssertUnwindSafe(|| run(cx).into_result())));
-            spawn_thread("shutdown-step", || drop(run()))?;
+            spawn_thread("shutdown-step", || {
+                let _ = send.send(catch_unwind(AssertUnwindSafe(|| run(cx).into_result())));
+            })?;
             result.await?.unwrap_or_else(|panic| resume_unwind(panic))
         })
     }

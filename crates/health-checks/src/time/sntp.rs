@@ -100,8 +100,8 @@ async fn query_address(address: SocketAddr, deadline: Instant) -> Result<ClockSa
     // Sent instead of the client's time, which another host could guess.
     let cookie = getrandom::u64().map_err(|error| SntpError::Unreachable(error.into()))?;
     let (wall, begin) = (clock::wall(), clock::instant());
-    let sending = socket.send(&request(cookie)).await;
-    sending.map_err(SntpError::Unreachable)?;
+    let result = socket.send(&request(cookie)).await;
+    result.map_err(SntpError::Unreachable)?;
     let sent = Timestamp::from_system_time(wall);
     let mut timeout = SntpError::Timeout;
     loop {

@@ -102,7 +102,7 @@ impl<'a> Candidate<'a> {
         turn.map_or(pause, |turn| turn.min(pause))
     }
 
-    /// Records the leader's record and its expiry, before the jobs learn of a new term.
+    /// Stores the lease record and its expiry, before the jobs learn of a new term.
     pub(super) fn on_leader(&mut self, leader: Option<(&LeaseRecord, Duration)>, now: Duration) {
         let shared = self.shared;
         let mut state = shared.lock();

@@ -114,8 +114,10 @@ impl Heartbeats {
             return Ok(None);
         }
         if !reads_all && shared.leadership.epoch().is_none() && self.fetch_summary(shared).await {
-            let member_list = &mut shared.lock().member_list;
-            member_list.observe_summary(&self.summary.members, shared.clock.now());
+            let (mut state, now) = (shared.lock(), shared.clock.now());
+            state
+                .member_list
+                .observe_summary(&self.summary.members, now);
             return Ok(Some(Source::Summary));
         }
         let heartbeats: Vec<Heartbeat> = shared.store.list(keys::MEMBERS).await?;
@@ -124,8 +126,8 @@ impl Heartbeats {
         if !heartbeats.iter().any(is_mine) {
             return Ok(None);
         }
-        let member_list = &mut shared.lock().member_list;
-        member_list.observe_store(heartbeats, shared.clock.now());
+        let (mut state, now) = (shared.lock(), shared.clock.now());
+        state.member_list.observe_store(heartbeats, now);
         Ok(Some(Source::Store))
     }
 

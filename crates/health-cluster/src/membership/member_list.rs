@@ -432,7 +432,7 @@ impl MemberList {
         };
         let has_changed = self.has_just_listed(now) && heartbeat.beat != entry.stored_beat;
         (entry.is_confirmed || has_changed)
-            && self.is_punctual(entry)
+            && self.has_short_silence(entry)
             && !self.is_replaced(&id, entry)
     }
 
@@ -464,7 +464,7 @@ impl MemberList {
         let needs_jobs = self.others.get(leader).is_some_and(has_jobs);
         self.others.iter().filter_map(move |(id, entry)| {
             let is_suitable = entry.heartbeat.member.ready && (has_jobs(entry) || !needs_jobs);
-            (id != leader && is_suitable && self.is_punctual(entry)).then_some(id)
+            (id != leader && is_suitable && self.has_short_silence(entry)).then_some(id)
         })
     }
 
@@ -522,8 +522,8 @@ impl MemberList {
         entry.silence > self.interval(entry) * SILENT_INTERVALS
     }
 
-    /// Whether the member has missed so few heartbeats that it probably runs.
-    fn is_punctual(&self, entry: &Entry) -> bool {
+    /// Whether the member has been silent for at most [`FRESH_INTERVALS`].
+    fn has_short_silence(&self, entry: &Entry) -> bool {
         entry.silence <= self.interval(entry) * FRESH_INTERVALS
     }
 

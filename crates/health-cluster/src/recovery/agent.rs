@@ -47,10 +47,11 @@ impl Cluster {
             loop {
                 let (stream, _) = listener::accept(&listener).await;
                 let (weight, now) = (current_weight(&shared), shared.clock.now());
+                let Ok(mut stream) = stream.into_std() else {
+                    continue;
+                };
                 // The socket does not block, and the line fits into its empty buffer.
-                if let Ok(mut stream) = stream.into_std() {
-                    let _ = stream.write_all(format!("{weight}%\n").as_bytes());
-                }
+                let _ = stream.write_all(format!("{weight}%\n").as_bytes());
                 // A weight that flaps must not flood the log.
                 if was_lowered != (weight < FULL_WEIGHT) && now >= next_log {
                     (was_lowered, next_log) = (!was_lowered, now + Duration::from_secs(60));

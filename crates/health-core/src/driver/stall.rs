@@ -42,8 +42,9 @@ pub fn watch_runtime(health: &Health, runtime: Handle) -> io::Result<()> {
     spawn_thread("health-stall-log", write)?;
     let shared = Arc::downgrade(shared);
     let log = move |lines| drop(logs.try_send(lines));
-    let watch = move || watch(&shared, &runtime, &ticks, log);
-    spawn_thread("health-stall", watch)
+    spawn_thread("health-stall", move || {
+        watch(&shared, &runtime, &ticks, log);
+    })
 }
 
 /// How long the [watched](watch_runtime) runtime has not responded, in whole seconds. Zero if none is watched.

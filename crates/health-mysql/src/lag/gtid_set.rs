@@ -96,8 +96,10 @@ impl GtidSet {
 fn uuid(text: &str) -> Option<u128> {
     let has_groups = text.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
     let digits = text.replace('-', "");
-    let is_uuid = has_groups && digits.bytes().all(|c| c.is_ascii_hexdigit());
-    is_uuid.then(|| u128::from_str_radix(&digits, 16).ok())?
+    if !has_groups || !digits.bytes().all(|c| c.is_ascii_hexdigit()) {
+        return None;
+    }
+    u128::from_str_radix(&digits, 16).ok()
 }
 
 /// A letter or an underscore, and up to 31 of these and digits, in any case.

@@ -281,13 +281,13 @@ impl Session for Connection {
         {
             result = Err(cause);
         }
-        let mut answer = result.map_err(server_error)?;
-        answer.tls = Some(if self.uses_tls {
+        let mut result_set = result.map_err(server_error)?;
+        result_set.tls = Some(if self.uses_tls {
             "as configured"
         } else {
             "none"
         });
-        Ok(answer)
+        Ok(result_set)
     }
 
     fn has_ended(&self) -> bool {
