@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use cargo_metadata::MetadataCommand;
 use semver::VersionReq;
-use serde_json::Value;
 use xshell::{Shell, cmd};
 
 /// A package of the workspace.
@@ -62,59 +62,37 @@ pub(crate) fn shell() -> Result<Shell> {
 /// Runs `cargo metadata`.
 pub(crate) fn load(sh: &Shell) -> Result<Workspace> {
     let json = cmd!(sh, "cargo metadata --no-deps --format-version 1").read()?;
-    parse(&json).context("cannot parse `cargo metadata`; update xtask/src/workspace.rs")
+    let metadata = MetadataCommand::parse(json)?;
+    let mut packages = Vec::new();
+    for package in metadata.packages {
+        let folder = package.manifest_path.parent().context("no folder")?;
+        let rust = package.rust_version.context("no `rust-version`")?;
+        packages.push(Package {
+            name: package.name.into_inner(),
+            version: package.version.to_string(),
+            folder: folder.strip_prefix(&metadata.workspace_root)?.to_string(),
+            is_published: package.publish.is_none(),
+            rust_version: format!("{}.{}", rust.major, rust.minor),
+            features: package.features.into_keys().collect(),
+            dependencies: package.dependencies.into_iter().map(dependency).collect(),
+        });
+    }
+    packages.sort_by(|a, b| a.name.cmp(&b.name));
+    let target = metadata.target_directory.into();
+    Ok(Workspace { target, packages })
+}
+
+fn dependency(dependency: cargo_metadata::Dependency) -> Dependency {
+    Dependency {
+        name: dependency.name,
+        kind: dependency.kind.to_string(),
+        requirement: dependency.req,
+    }
 }
 
 /// The target folder.
 pub(crate) fn target(sh: &Shell) -> Result<PathBuf> {
     Ok(load(sh)?.target)
-}
-
-fn parse(json: &str) -> Option<Workspace> {
-    let document: Value = serde_json::from_str(json).ok()?;
-    let root = Path::new(document.get("workspace_root")?.as_str()?);
-    let packages = document.get("packages")?.as_array()?;
-    let mut packages = packages
-        .iter()
-        .map(|package| parse_package(package, root))
-        .collect::<Option<Vec<_>>>()?;
-    packages.sort_by(|a, b| a.name.cmp(&b.name));
-    Some(Workspace {
-        target: PathBuf::from(document.get("target_directory")?.as_str()?),
-        packages,
-    })
-}
-
-fn parse_package(package: &Value, root: &Path) -> Option<Package> {
-    let text = |key: &str| Some(package.get(key)?.as_str()?.to_owned());
-    let folder = Path::new(package.get("manifest_path")?.as_str()?).parent()?;
-    let dependencies = package.get("dependencies")?.as_array()?;
-    Some(Package {
-        name: text("name")?,
-        version: text("version")?,
-        folder: folder.strip_prefix(root).ok()?.to_str()?.to_owned(),
-        is_published: package.get("publish").is_none_or(Value::is_null),
-        rust_version: text("rust_version").unwrap_or_default(),
-        features: package
-            .get("features")?
-            .as_object()?
-            .keys()
-            .cloned()
-            .collect(),
-        dependencies: dependencies
-            .iter()
-            .map(|dependency| {
-                Some(Dependency {
-                    name: dependency.get("name")?.as_str()?.to_owned(),
-                    requirement: dependency.get("req")?.as_str()?.parse().ok()?,
-                    kind: match dependency.get("kind")? {
-                        Value::String(kind) => kind.clone(),
-                        _ => "normal".to_owned(),
-                    },
-                })
-            })
-            .collect::<Option<_>>()?,
-    })
 }
 
 #[cfg(test)]
@@ -123,27 +101,21 @@ mod tests {
 
     #[test]
     fn packages_edges_and_folders_are_read() {
-        let json = r#"{
-            "workspace_root": "/r", "target_directory": "/t",
-            "packages": [
-              {"name": "b", "version": "0.1.0", "manifest_path": "/r/crates/b/Cargo.toml",
-               "features": {},
-               "dependencies": [{"name": "a", "kind": null, "req": "*"},
-                                {"name": "x", "kind": "dev", "req": "^1"}]},
-              {"name": "a", "version": "0.1.0", "manifest_path": "/r/crates/a/Cargo.toml",
-               "features": {}, "dependencies": []}
-            ]}"#;
-        let workspace = parse(json).unwrap();
-        assert_eq!(workspace.target, Path::new("/t"));
-        let b = workspace.packages.get(1).unwrap();
-        assert_eq!((b.name.as_str(), b.folder.as_str()), ("b", "crates/b"));
-        let kinds: Vec<_> = b.dependencies.iter().map(|d| d.kind.as_str()).collect();
-        assert_eq!(kinds, ["normal", "dev"]);
-    }
-
-    #[test]
-    fn other_output_is_an_error() {
-        assert!(parse("{}").is_none());
-        assert!(parse("not json").is_none());
+        let packages = load(&shell().unwrap()).unwrap().packages;
+        let find = |name| {
+            packages
+                .iter()
+                .find(|package| package.name == name)
+                .unwrap()
+        };
+        let core = find("health-core");
+        assert_eq!(core.folder, "crates/health-core");
+        assert_eq!(core.rust_version, "1.88");
+        assert!(core.is_published && !find("xtask").is_published);
+        for (name, kind) in [("serde", "normal"), ("proptest", "dev")] {
+            let mut dependencies = core.dependencies.iter();
+            let dependency = dependencies.find(|dependency| dependency.name == name);
+            assert_eq!(dependency.unwrap().kind, kind);
+        }
     }
 }
