@@ -17,11 +17,12 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::driver::{Driver, Heartbeats, incidents};
 use crate::extension::ClusterExtension;
+use crate::leader::context::{Context, NAME};
 use crate::leader::leadership::TermPublisher;
 use crate::membership::member::MemberId;
 #[cfg(feature = "peers")]
 use crate::membership::peers::{self, PeerTls};
-use crate::shared::{NAME, Shared, State};
+use crate::shared::{Shared, State};
 use crate::store::client::StoreClient;
 use crate::store::{Store, Timings};
 
@@ -293,24 +294,35 @@ impl ClusterBuilder {
         let me = MemberId { name, incarnation };
         let clock = Arc::new(clock);
         let terms = TermPublisher::new(Arc::clone(&clock));
+        let context = Context {
+            health: WeakHealth::new(&health),
+            redaction: redaction(&health),
+            me,
+            timings,
+            store: StoreClient::new(Arc::new(store), Arc::clone(&clock), timings.interval),
+            clock,
+            leadership: terms.leadership(),
+            wake_election: Notify::new(),
+            wake_heartbeats: Arc::default(),
+            jobs: Mutex::default(),
+        };
         let shared = Arc::new(Shared {
             health: WeakHealth::new(&health),
             #[cfg(feature = "admin")]
             admin: Admin::new(&self.audit_keys),
             redaction: redaction(&health),
-            state: Mutex::new(State::new(me.clone(), timings)),
-            me,
+            state: Mutex::new(State::new(context.me.clone(), timings)),
+            me: context.me.clone(),
             timings,
             size: self.size,
             requires_quorum: self.requires_quorum,
             events: broadcast::Sender::new(MAX_EVENTS),
             endpoint,
-            store: StoreClient::new(Arc::new(store), Arc::clone(&clock), timings.interval),
-            clock,
+            store: context.store.clone(),
+            clock: Arc::clone(&context.clock),
             leadership: terms.leadership(),
-            jobs: Mutex::default(),
-            wake_election: Notify::new(),
-            wake_heartbeats: Notify::new(),
+            wake_heartbeats: Arc::clone(&context.wake_heartbeats),
+            context: Arc::new(context),
             #[cfg(feature = "config")]
             wake_config: Notify::new(),
             #[cfg(feature = "config")]

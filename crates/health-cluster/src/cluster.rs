@@ -100,13 +100,13 @@ impl Cluster {
         if job.timeout.is_zero() {
             return Err(JobError::ZeroTimeout(job.name));
         }
-        let mut jobs = self.shared.jobs();
+        let mut jobs = self.shared.context.jobs();
         if jobs.contains_key(name) {
             return Err(JobError::Duplicate(job.name));
         }
         jobs.insert(name.clone(), OwnJob::new(job.timeout, job.period.is_some()));
         self.shared.wake_heartbeats.notify_one();
-        Ok(supervisor::run(Arc::clone(&self.shared), job))
+        Ok(supervisor::run(Arc::clone(&self.shared.context), job))
     }
 
     /// Returns whether this member is the leader at this moment, by its own clock.
@@ -145,7 +145,7 @@ impl Cluster {
     /// Call it only if the node is to keep running, because [`Health::stop`] and a graceful shutdown leave by
     /// themselves. It waits for the jobs, and then for at most one lease. Cancel safe: the member still leaves.
     pub async fn leave(&self) {
-        self.shared.leave().await;
+        self.shared.context.leave().await;
     }
 
     /// Returns all members including this one, sorted by name. It does not query the store.

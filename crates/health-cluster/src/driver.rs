@@ -15,11 +15,13 @@ use health_core::model::Lifecycle;
 use health_core::{EventKind, Probe, Reporter, Subscription};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
+use crate::leader::context::NAME;
 use crate::leader::leadership::{Stop, TermPublisher};
 use crate::membership::member_list::Source;
 use crate::membership::transport::Transport;
-use crate::shared::{NAME, Shared};
+use crate::shared::Shared;
 use budgets::Budgets;
+use candidate::Candidate;
 pub(crate) use heartbeats::Heartbeats;
 
 pub(crate) struct Driver {
@@ -39,6 +41,7 @@ impl Driver {
         let shared = &*self.shared;
         let budgets = Budgets::new(shared);
         let _cleanup = Cleanup(shared);
+        let candidate = Candidate::new(shared, self.reporter);
         let others = async {
             tokio::join!(
                 follow_node(shared, &budgets, self.events),
@@ -49,7 +52,7 @@ impl Driver {
         };
         tokio::select! {
             biased;
-            () = campaign::run(shared, &self.terms, self.reporter) => {}
+            () = campaign::run(&shared.context, &self.terms, candidate) => {}
             _ = others => {}
         }
         withdraw_heartbeat(shared).await;
@@ -103,7 +106,7 @@ async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscri
             EventKind::Probe {
                 probe: Probe::Ready,
                 ..
-            } => shared.wake_election.notify_one(),
+            } => shared.context.wake_election.notify_one(),
             _ => budgets.arm(),
         }
         shared.wake_heartbeats.notify_one();

@@ -61,17 +61,17 @@ impl Extension for ClusterExtension {
     }
 
     fn drain_timeout(&self) -> Option<Duration> {
-        self.0.jobs().values().map(|job| job.timeout).max()
+        self.0.context.jobs().values().map(|job| job.timeout).max()
     }
 
     async fn drain(&self, limit: Duration) -> Result<(), String> {
-        self.0.drain(limit).await
+        self.0.context.drain(limit).await
     }
 
     async fn stop(&self) {
         // The runner has logged a job that was dropped.
-        let _ = self.0.drain(STOP_JOBS_WITHIN).await;
-        self.0.leave().await;
+        let _ = self.0.context.drain(STOP_JOBS_WITHIN).await;
+        self.0.context.leave().await;
     }
 }
 
@@ -111,7 +111,7 @@ fn job_metrics(shared: &Shared) -> [Metric; 2] {
         .cluster_jobs()
         .into_iter()
         .filter_map(|(name, job)| Some(([name], job.state.rounds?.succeeded_ms? as f64 / 1000.0)));
-    let jobs = shared.jobs();
+    let jobs = shared.context.jobs();
     let counts = jobs.iter().flat_map(|(name, job)| {
         let counts = job.round_counts.iter();
         counts.map(|(result, count)| ([name.as_str(), *result], *count as f64))

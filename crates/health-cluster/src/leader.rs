@@ -1,5 +1,6 @@
 //! Elects a leader, and runs its jobs.
 
+pub(crate) mod context;
 pub(crate) mod election;
 pub(crate) mod job;
 pub(crate) mod job_status;

@@ -1,17 +1,16 @@
-//! The state that the driver, the jobs and the handles of a member share.
+//! The state that the driver and the handles of a member share.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::AbortHandle;
+use health_core::Status;
 use health_core::integration::{
     Redaction, RequestStats, WeakHealth, error_chain, extension_state, lock,
 };
-use health_core::{CheckState, CheckStatus, Status};
 use serde::Serialize;
 use tokio::sync::{Notify, broadcast};
-use tokio::time::timeout;
 
 use crate::clock::{self, Clock};
 #[cfg(feature = "config")]
@@ -19,9 +18,10 @@ use crate::config::document::Document;
 use crate::incidents::digest::DigestHistory;
 use crate::incidents::incident::{Incident, Incidents};
 use crate::incidents::partition::SplitBrain;
+use crate::leader::context::Context;
 use crate::leader::election::LeaseRecord;
-use crate::leader::job_status::{ClusterJobs, JobStates, JobStatus, OwnJob};
-use crate::leader::leadership::{Leadership, Stop};
+use crate::leader::job_status::{ClusterJobs, JobStatus};
+use crate::leader::leadership::Leadership;
 use crate::leader::stability::Stability;
 use crate::membership::aggregates::Aggregates;
 use crate::membership::event::{ClusterEvent, EventTracker};
@@ -31,8 +31,6 @@ use crate::membership::transport::Responder;
 use crate::store::client::StoreClient;
 use crate::store::{StoreError, Timings};
 
-/// The name of the check and of the extension.
-pub(crate) const NAME: &str = "cluster";
 /// A job that the leader lacks is reported after a lease and this many intervals. A handover takes less.
 const HANDOVER_INTERVALS: u32 = 5;
 
@@ -73,9 +71,9 @@ pub(crate) struct Shared {
     pub(crate) admin: crate::admin::state::Admin,
     /// The terms of this member.
     pub(crate) leadership: Leadership,
-    pub(crate) jobs: Mutex<BTreeMap<String, OwnJob>>,
-    pub(crate) wake_election: Notify,
-    pub(crate) wake_heartbeats: Notify,
+    /// The part of this member that the election and the jobs see.
+    pub(crate) context: Arc<Context>,
+    pub(crate) wake_heartbeats: Arc<Notify>,
     #[cfg(feature = "config")]
     pub(crate) wake_config: Notify,
     /// The latest known state of each document. Do not access it while `state` is locked.
@@ -173,56 +171,13 @@ impl Shared {
         lock(&self.state)
     }
 
-    /// The jobs of this member, by name. Take no other lock while the guard lives.
-    pub(crate) fn jobs(&self) -> MutexGuard<'_, BTreeMap<String, OwnJob>> {
-        lock(&self.jobs)
-    }
-
-    pub(crate) fn check_state(&self, name: &str) -> Option<Arc<CheckState>> {
-        self.health.upgrade()?.check_state(name)
-    }
-
-    /// Whether the check `name` has this `status`. The node logs only the results that change the status.
-    pub(crate) fn check_is(&self, name: &str, status: CheckStatus) -> bool {
-        let check = self.check_state(name);
-        check.is_some_and(|check| check.status() == status)
-    }
-
-    pub(crate) fn job_states(&self) -> JobStates {
-        let jobs = self.jobs();
-        jobs.iter()
-            .map(|(name, job)| (name.clone(), job.state.clone()))
-            .collect()
-    }
-
-    /// Hands over permanently. Waits for the jobs, and drops those that still run after `limit`.
-    pub(crate) async fn drain(&self, limit: Duration) -> Result<(), String> {
-        self.leadership.request(Stop::Retire);
-        let stopped = timeout(limit, self.leadership.work_stopped()).await;
-        if stopped.is_err() {
-            self.leadership.request_drop();
-            self.leadership.work_stopped().await;
-        }
-        match self.jobs().iter().find(|(_, job)| job.was_dropped) {
-            Some((name, _)) => Err(format!("the job `{name}` was cancelled before it finished")),
-            None => Ok(()),
-        }
-    }
-
-    /// Ends the membership. Waits for the jobs, and then at most for a lease.
-    pub(crate) async fn leave(&self) {
-        self.leadership.request(Stop::Leave);
-        self.leadership.work_stopped().await;
-        let _ = timeout(self.timings.lease, self.leadership.closed()).await;
-    }
-
     /// This member at this moment.
     pub(crate) fn member(&self) -> Member {
         let health = self.health.upgrade();
         let member = health.map(|health| Member::new(&health, self.me.clone()));
         let config = self.lock().config.clone();
         let height = self.lock().digests.height();
-        let jobs = self.job_states();
+        let jobs = self.context.job_states();
         Member {
             config,
             jobs,
@@ -328,7 +283,7 @@ impl Shared {
 
     /// The jobs of the cluster at this moment, by name.
     pub(crate) fn cluster_jobs(&self) -> BTreeMap<String, JobStatus> {
-        let own_jobs = self.job_states();
+        let own_jobs = self.context.job_states();
         let state = &mut *self.lock();
         let mut members = vec![(self.me.name.as_str(), &own_jobs)];
         let others = state.member_list.live();

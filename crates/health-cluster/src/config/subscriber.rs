@@ -161,8 +161,8 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
                 };
                 // The reason may quote the document, so only the log has it.
                 let error = self.shared.redaction.line(&reason);
-                let (shared, document) = (&self.shared, &self.name);
-                if !is_retry && shared.check_is(&check_name(document), Some(status).into()) {
+                let (context, document) = (&self.shared.context, &self.name);
+                if !is_retry && context.check_is(&check_name(document), Some(status).into()) {
                     tracing::warn!(document, version, error, "cannot accept the active version");
                 }
                 let message = format!("cannot accept version {version}");

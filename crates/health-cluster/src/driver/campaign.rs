@@ -2,24 +2,20 @@
 
 use std::time::Duration;
 
-use health_core::Reporter;
 use tokio::time::{sleep, timeout};
 
-use super::candidate::Candidate;
-use super::check::ClusterCheck;
-use crate::leader::election::{Election, ElectionAction, ElectionEvent};
+use crate::leader::context::Context;
+use crate::leader::election::{Candidacy, Election, ElectionAction, ElectionEvent, LeaseRecord};
 use crate::leader::leadership::{Stop, TermPublisher};
-use crate::shared::Shared;
 use crate::store::{StoreError, keys};
 
 /// Campaigns until the member leaves. A phase that does not apply returns at once.
-pub(super) async fn run(shared: &Shared, terms: &TermPublisher, reporter: Reporter) {
+pub(super) async fn run(context: &Context, terms: &TermPublisher, member: impl Callbacks) {
     let mut campaign = Campaign {
-        shared,
+        context,
         terms,
-        candidate: Candidate::new(shared),
-        check: ClusterCheck::new(shared, reporter),
-        election: Election::new(shared.me.clone(), shared.timings.lease),
+        member,
+        election: Election::new(context.me.clone(), context.timings.lease),
         due: Duration::ZERO,
         logged_epoch: None,
         renewal_error: None,
@@ -35,11 +31,26 @@ pub(super) async fn run(shared: &Shared, terms: &TermPublisher, reporter: Report
     }
 }
 
-struct Campaign<'a> {
-    shared: &'a Shared,
+/// Connects the rest of the member to the campaign.
+pub(super) trait Callbacks {
+    /// What the election needs to know at this moment.
+    fn candidacy(&mut self) -> Candidacy;
+    /// Whether this leader should make way for a fitter member.
+    fn should_hand_over(&mut self) -> bool;
+    /// How long to wait instead of `pause` before the next step.
+    fn pause(&self, pause: Duration) -> Duration;
+    /// Reports the leader's record and its expiry, before the jobs learn of a new term.
+    fn on_leader(&mut self, leader: Option<(&LeaseRecord, Duration)>, now: Duration);
+    /// Reports this member's epoch, if it leads, after each step of the election.
+    fn on_step(&mut self, epoch: Option<u64>, now: Duration);
+    /// Reports a failed call to the store.
+    fn on_failure(&mut self, error: &StoreError);
+}
+
+struct Campaign<'a, M> {
+    context: &'a Context,
     terms: &'a TermPublisher,
-    candidate: Candidate<'a>,
-    check: ClusterCheck<'a>,
+    member: M,
     election: Election,
     /// When the election wants its next step.
     due: Duration,
@@ -49,7 +60,7 @@ struct Campaign<'a> {
     renewal_error: Option<String>,
 }
 
-impl Campaign<'_> {
+impl<M: Callbacks> Campaign<'_, M> {
     /// Watches the lease, and takes it when it is vacant. Returns when this member leads, or is asked to stop.
     async fn acquire(&mut self) {
         while !self.leads() && self.wait_unless(self.terms.stop_pending()).await {
@@ -60,7 +71,7 @@ impl Campaign<'_> {
     /// Renews the lease until it is lost, this member is asked to stop, or another member is fitter.
     async fn lead(&mut self) {
         while self.leads() && self.wait_unless(self.terms.stop_pending()).await {
-            if self.leads() && self.candidate.should_hand_over() {
+            if self.leads() && self.member.should_hand_over() {
                 tracing::info!("handing over to a member that is healthier or has more jobs");
                 return;
             }
@@ -73,7 +84,7 @@ impl Campaign<'_> {
         let Some(epoch) = self.epoch() else {
             return;
         };
-        let leadership = &self.shared.leadership;
+        let leadership = &self.context.leadership;
         leadership.step_down();
         while self.epoch() == Some(epoch) && self.wait_unless(leadership.work_stopped()).await {
             // Renewing a term that has expired during the wait would begin a new one.
@@ -100,7 +111,7 @@ impl Campaign<'_> {
 
     async fn renew(&mut self) {
         // The majority may have another leader, so this does not wait for the jobs.
-        if self.leads() && self.candidate.candidacy().lacks_quorum {
+        if self.leads() && self.member.candidacy().lacks_quorum {
             let epoch = self.logged_epoch.take();
             tracing::warn!(
                 epoch,
@@ -113,7 +124,7 @@ impl Campaign<'_> {
     }
 
     fn epoch(&self) -> Option<u64> {
-        let term = self.election.term(self.shared.clock.now());
+        let term = self.election.term(self.context.clock.now());
         term.map(|term| term.epoch)
     }
 
@@ -123,21 +134,21 @@ impl Campaign<'_> {
 
     /// Waits until the next step is due. Returns `false` if `interruption` completes first.
     async fn wait_unless(&mut self, interruption: impl Future<Output = ()>) -> bool {
-        let pause = self.due.saturating_sub(self.shared.clock.now());
+        let pause = self.due.saturating_sub(self.context.clock.now());
         tokio::select! {
             biased;
             () = interruption => false,
-            () = sleep(self.candidate.pause(pause)) => true,
-            () = self.shared.wake_election.notified() => true,
+            () = sleep(self.member.pause(pause)) => true,
+            () = self.context.wake_election.notified() => true,
         }
     }
 
     /// Passes `event` to the election, and performs its calls to the store until it waits.
     async fn advance(&mut self, mut event: ElectionEvent) {
-        let lease = self.shared.timings.lease;
+        let lease = self.context.timings.lease;
         loop {
-            self.election.candidacy = self.candidate.candidacy();
-            let now = self.shared.clock.now();
+            self.election.candidacy = self.member.candidacy();
+            let now = self.context.clock.now();
             let action = self.election.step(event, now);
             self.publish(now);
             let term = self.election.term(now);
@@ -145,7 +156,7 @@ impl Campaign<'_> {
             let limit = term.map_or(lease / 2, |term| {
                 term.until.saturating_sub(now).min(lease / 4)
             });
-            let store = self.shared.store.with_timeout(limit);
+            let store = self.context.store.with_timeout(limit);
             let result = match action {
                 ElectionAction::Wait(until) => {
                     self.due = until;
@@ -155,7 +166,7 @@ impl Campaign<'_> {
                 ElectionAction::Write(expected, record) => {
                     if record.leader.is_none() {
                         // The jobs of a term that has ended abruptly may not be dropped yet.
-                        let _ = timeout(lease, self.shared.leadership.work_stopped()).await;
+                        let _ = timeout(lease, self.context.leadership.work_stopped()).await;
                     }
                     let write = store.put(keys::LEADER, expected.as_ref(), &record);
                     write.await.map(ElectionEvent::Written)
@@ -169,8 +180,8 @@ impl Campaign<'_> {
                 Ok(event) => event,
                 Err(StoreError::Conflict) => ElectionEvent::Conflict,
                 Err(error) => {
-                    self.check.observe_failure(&error);
-                    let redaction = &self.shared.redaction;
+                    self.member.on_failure(&error);
+                    let redaction = &self.context.redaction;
                     self.renewal_error = term.map(|_| redaction.line(&error.to_string()));
                     ElectionEvent::Failed
                 }
@@ -181,12 +192,11 @@ impl Campaign<'_> {
     /// Tells the member and the jobs who leads.
     fn publish(&mut self, now: Duration) {
         let term = self.election.term(now);
-        self.candidate.on_leader(self.election.leader(now), now);
+        self.member.on_leader(self.election.leader(now), now);
         let epoch = term.map(|term| term.epoch);
         self.log_change(epoch);
         self.terms.publish(term);
-        self.candidate.audit_term(epoch, now);
-        self.check.report();
+        self.member.on_step(epoch, now);
     }
 
     /// Logs the start of a term, and an end that this member did not choose.

@@ -2,19 +2,23 @@
 
 use std::time::Duration;
 
-use health_core::Probe;
 use health_core::model::{KeptReady, ReadinessOverride};
+use health_core::{Probe, Reporter};
 
+use super::campaign::Callbacks;
+use super::check::ClusterCheck;
 use crate::clock::millis;
 use crate::leader::election::{Candidacy, LeaseRecord};
 use crate::membership::member::{Fitness, Rank};
 use crate::shared::Shared;
+use crate::store::StoreError;
 
 /// How many candidates watch for a handover.
 const SUCCESSORS: usize = 3;
 
 pub(super) struct Candidate<'a> {
     shared: &'a Shared,
+    check: ClusterCheck<'a>,
     fitness: Fitness,
     /// Since when another member has been fitter to lead.
     outranked_since: Option<Duration>,
@@ -22,9 +26,10 @@ pub(super) struct Candidate<'a> {
 }
 
 impl<'a> Candidate<'a> {
-    pub(super) fn new(shared: &'a Shared) -> Self {
+    pub(super) fn new(shared: &'a Shared, reporter: Reporter) -> Self {
         Self {
             shared,
+            check: ClusterCheck::new(shared, reporter),
             fitness: Fitness::Ready,
             outranked_since: None,
             audited_epoch: None,
@@ -39,12 +44,13 @@ impl<'a> Candidate<'a> {
     }
 
     fn has_fitter(&self, fitness: Fitness, now: Duration) -> bool {
-        let rank = Rank::new(fitness, self.shared.jobs().len());
+        let rank = Rank::new(fitness, self.shared.context.jobs().len());
         self.shared.lock().member_list.has_fitter(rank, now)
     }
+}
 
-    /// What the election needs to know at this moment.
-    pub(super) fn candidacy(&mut self) -> Candidacy {
+impl Callbacks for Candidate<'_> {
+    fn candidacy(&mut self) -> Candidacy {
         let (shared, now) = (self.shared, self.shared.clock.now());
         self.compare(now);
         let state = shared.lock();
@@ -66,11 +72,9 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Whether this leader should make way for a fitter member.
-    ///
     /// A failing check must last for a lease, because a handover interrupts the jobs. Maintenance, and a member with
     /// more jobs, are reasons at once.
-    pub(super) fn should_hand_over(&mut self) -> bool {
+    fn should_hand_over(&mut self) -> bool {
         let now = self.shared.clock.now();
         self.compare(now);
         self.outranked_since.is_some_and(|since| {
@@ -80,10 +84,8 @@ impl<'a> Candidate<'a> {
         })
     }
 
-    /// How long to wait instead of `pause` before the next step.
-    ///
     /// The first candidates take turns to read often, so that one of them takes over at once when the leader hands over.
-    pub(super) fn pause(&self, pause: Duration) -> Duration {
+    fn pause(&self, pause: Duration) -> Duration {
         let shared = self.shared;
         let state = shared.lock();
         let Some(leader) = state.leader_id().filter(|leader| **leader != shared.me) else {
@@ -102,8 +104,7 @@ impl<'a> Candidate<'a> {
         turn.map_or(pause, |turn| turn.min(pause))
     }
 
-    /// Stores the lease record and its expiry, before the jobs learn of a new term.
-    pub(super) fn on_leader(&mut self, leader: Option<(&LeaseRecord, Duration)>, now: Duration) {
+    fn on_leader(&mut self, leader: Option<(&LeaseRecord, Duration)>, now: Duration) {
         let shared = self.shared;
         let mut state = shared.lock();
         if let Some((lease_record, _)) = leader {
@@ -118,8 +119,7 @@ impl<'a> Candidate<'a> {
         state.leader = leader.map(|(lease_record, expiry)| (lease_record.clone(), expiry));
     }
 
-    /// Audits a new term. `epoch` is this member's, if it leads.
-    pub(super) fn audit_term(&mut self, epoch: Option<u64>, now: Duration) {
+    fn on_step(&mut self, epoch: Option<u64>, now: Duration) {
         let shared = self.shared;
         if let Some(epoch) = epoch
             && self.audited_epoch.replace(epoch) != Some(epoch)
@@ -135,6 +135,11 @@ impl<'a> Candidate<'a> {
                     .enqueue(&shared.me, shared.clock.unix_ms(), texts);
             }
         }
+        self.check.report();
+    }
+
+    fn on_failure(&mut self, error: &StoreError) {
+        self.check.observe_failure(error);
     }
 }
 

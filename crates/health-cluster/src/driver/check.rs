@@ -79,7 +79,7 @@ impl<'a> ClusterCheck<'a> {
 
     /// The name and the error of a job whose failure is for this check to log.
     fn take_job_error(&self) -> Option<(String, String)> {
-        let mut jobs = self.shared.jobs();
+        let mut jobs = self.shared.context.jobs();
         jobs.iter_mut()
             .find_map(|(name, job)| Some((name.clone(), job.unlogged_error.take()?)))
     }

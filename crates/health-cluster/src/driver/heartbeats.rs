@@ -81,7 +81,7 @@ impl Heartbeats {
         }
         shared.lock().delete_refusal = delete_refusal;
         if std::mem::replace(&mut shared.lock().summary, summary) != summary {
-            shared.wake_election.notify_one();
+            shared.context.wake_election.notify_one();
         }
         (me.member, source)
     }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
+use super::context::Context;
 use super::job_status::Rounds;
 use super::runner::{Exit, JobPublisher, Runner};
 use super::schedule::RoundRecord;
 use crate::clock::{millis, rfc3339};
-use crate::shared::Shared;
 use crate::store::{StoreError, Version, keys};
 
 /// A job with a shorter period stores only changes of its result.
@@ -20,9 +20,9 @@ const LAST_WRITE: Duration = Duration::from_secs(1);
 
 /// Runs each round when it is due. Returns `Some` when a handover has begun.
 pub(super) async fn run(runner: &mut Runner<'_>, period: Duration, epoch: u64) -> Option<()> {
-    let (lease, clock) = (&runner.shared.leadership, &runner.shared.clock);
+    let (lease, clock) = (&runner.context.leadership, &runner.context.clock);
     let mut schedule = Schedule {
-        shared: runner.shared,
+        context: runner.context,
         publisher: runner.publisher,
         key: format!("{}{}", keys::JOBS, runner.job.name),
         period,
@@ -67,7 +67,7 @@ pub(super) async fn run(runner: &mut Runner<'_>, period: Duration, epoch: u64) -
 
 /// The leader's copy of a job's record.
 struct Schedule<'a> {
-    shared: &'a Shared,
+    context: &'a Context,
     publisher: JobPublisher<'a>,
     key: String,
     period: Duration,
@@ -80,7 +80,7 @@ struct Schedule<'a> {
 
 impl Schedule<'_> {
     fn due_in(&self) -> Duration {
-        self.due_at.saturating_sub(self.shared.clock.now())
+        self.due_at.saturating_sub(self.context.clock.now())
     }
 
     /// Reads the record, and retries until that succeeds.
@@ -88,19 +88,19 @@ impl Schedule<'_> {
         while let Err(error) = self.read().await {
             self.back_off("cannot read its record", &error).await;
         }
-        let clock = &self.shared.clock;
+        let clock = &self.context.clock;
         let due_in = self.record.due_in(self.period, clock.unix_ms());
         self.due_at = clock.now().saturating_add(due_in);
     }
 
     async fn read(&mut self) -> Result<(), StoreError> {
-        (self.version, self.record) = self.shared.store.load(&self.key).await?;
+        (self.version, self.record) = self.context.store.load(&self.key).await?;
         if self.record.epoch == self.epoch {
             // The response to this member's own start was lost, so that round was never called.
             self.record.cancel_attempt();
         }
         if let Some(failure) = self.record.exhaustion() {
-            let now_ms = self.shared.clock.unix_ms();
+            let now_ms = self.context.clock.unix_ms();
             self.record.end(Some(failure), now_ms);
             self.write().await?;
             self.publisher.count("failed");
@@ -110,7 +110,7 @@ impl Schedule<'_> {
 
     /// Stores the start of a round.
     async fn start(&mut self) -> Result<(), StoreError> {
-        self.record.start(self.shared.clock.unix_ms());
+        self.record.start(self.context.clock.unix_ms());
         if self.period >= MIN_STORED_PERIOD {
             self.write().await?;
         }
@@ -129,8 +129,8 @@ impl Schedule<'_> {
 
     /// Stores how a round has ended, and retries until that succeeds. A handover waits about a lease for it.
     async fn end(&mut self, exit: &Exit, began: Duration) {
-        let (shared, epoch) = (self.shared, self.epoch);
-        let (now_ms, former_failure) = (shared.clock.unix_ms(), self.record.failure.clone());
+        let (context, epoch) = (self.context, self.epoch);
+        let (now_ms, former_failure) = (context.clock.unix_ms(), self.record.failure.clone());
         match exit {
             Exit::Succeeded => {
                 self.record.end(None, now_ms);
@@ -138,7 +138,7 @@ impl Schedule<'_> {
             }
             Exit::Failed { what, .. } => {
                 self.record.end(Some(self.publisher.here(what)), now_ms);
-                self.due_at = shared.clock.now().saturating_add(self.period);
+                self.due_at = context.clock.now().saturating_add(self.period);
             }
             Exit::Interrupted { .. } => self.record.cancel_attempt(),
         }
@@ -147,8 +147,8 @@ impl Schedule<'_> {
             return;
         }
         let give_up = async {
-            shared.leadership.stop_requested(epoch).await;
-            let _ = timeout(shared.timings.lease, shared.leadership.drop_requested()).await;
+            context.leadership.stop_requested(epoch).await;
+            let _ = timeout(context.timings.lease, context.leadership.drop_requested()).await;
             sleep(LAST_WRITE).await;
         };
         tokio::select! {
@@ -162,7 +162,7 @@ impl Schedule<'_> {
     async fn overwrite(&mut self) {
         while let Err(error) = self.write().await {
             self.back_off("cannot store its result", &error).await;
-            if let Ok(version) = self.shared.store.version(&self.key).await {
+            if let Ok(version) = self.context.store.version(&self.key).await {
                 self.version = version;
             }
         }
@@ -171,7 +171,7 @@ impl Schedule<'_> {
 
     async fn write(&mut self) -> Result<(), StoreError> {
         self.record.epoch = self.epoch;
-        let (store, timings) = (&self.shared.store, self.shared.timings);
+        let (store, timings) = (&self.context.store, self.context.timings);
         // Unlike a heartbeat, this write is durable, so it may take as long as a renewal of the lease.
         let store = store.with_timeout(timings.interval.max(timings.lease / 4));
         let written = store.put(&self.key, self.version.as_ref(), &self.record);
@@ -181,9 +181,9 @@ impl Schedule<'_> {
 
     /// Reports a failed call of the store, and pauses.
     async fn back_off(&self, what: &str, error: &StoreError) {
-        let error = self.shared.redaction.line(&error.to_string());
+        let error = self.context.redaction.line(&error.to_string());
         self.publisher.set_problem(&format!("{what} ({error})"));
-        sleep(self.shared.timings.lease / 8).await;
+        sleep(self.context.timings.lease / 8).await;
     }
 
     /// Publishes the rounds, and clears an earlier problem. `due_in` is `None` while a round runs.
@@ -191,7 +191,7 @@ impl Schedule<'_> {
         let rounds = Rounds {
             failure: self.record.failure.clone(),
             succeeded_ms: self.record.succeeded_ms,
-            due_ms: due_in.map(|time| millis(time).saturating_add(self.shared.clock.unix_ms())),
+            due_ms: due_in.map(|time| millis(time).saturating_add(self.context.clock.unix_ms())),
         };
         self.publisher.update(|state| {
             (state.problem, state.rounds) = (None, Some(rounds.clone()));

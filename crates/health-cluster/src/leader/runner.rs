@@ -12,9 +12,9 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::context::{Context, NAME};
 use super::job::Job;
 use super::job_status::JobState;
-use crate::shared::{NAME, Shared};
 
 /// A job logs at most one failure in this time. With a shorter period, it does not log its successes.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -43,7 +43,7 @@ impl Exit {
 }
 
 pub(super) struct Runner<'a> {
-    pub(super) shared: &'a Shared,
+    pub(super) context: &'a Context,
     pub(super) publisher: JobPublisher<'a>,
     pub(super) job: Job,
     /// The latest call. It is a separate task, so that a job that blocks its thread is detected too.
@@ -53,10 +53,10 @@ pub(super) struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    pub(super) fn new(shared: &'a Shared, name: &'a str, job: Job) -> Self {
+    pub(super) fn new(context: &'a Context, name: &'a str, job: Job) -> Self {
         Self {
-            shared,
-            publisher: JobPublisher { shared, name },
+            context,
+            publisher: JobPublisher { context, name },
             job,
             task: JoinSet::new(),
             logged_at: None,
@@ -65,8 +65,8 @@ impl<'a> Runner<'a> {
 
     /// Calls the job. If the job has not returned, its task is about to drop it; [`join`](Self::join) waits for that.
     pub(super) async fn call(&mut self, epoch: u64) -> Option<Exit> {
-        let (shared, publisher, limit) = (self.shared, self.publisher, self.job.timeout);
-        let (leadership, is_periodic) = (&shared.leadership, self.job.period.is_some());
+        let (context, publisher, limit) = (self.context, self.publisher, self.job.timeout);
+        let (leadership, is_periodic) = (&context.leadership, self.job.period.is_some());
         let control = WorkerControl::default();
         let panicked = |panic| Some(Exit::failed("panicked", Some(panic)));
         let worker = control.worker(None);
@@ -111,7 +111,7 @@ impl<'a> Runner<'a> {
         };
         let report_delay = async {
             leadership.stop_requested(epoch).await;
-            sleep(shared.timings.lease).await;
+            sleep(context.timings.lease).await;
             publisher.set_problem("is delaying the handover");
             pending().await
         };
@@ -125,7 +125,7 @@ impl<'a> Runner<'a> {
         let was_dropped = exit.is_none() || !self.task.is_empty();
         if was_dropped
             && leadership.is_retiring()
-            && let Some(job) = shared.jobs().get_mut(publisher.name)
+            && let Some(job) = context.jobs().get_mut(publisher.name)
         {
             job.was_dropped = true;
         }
@@ -135,7 +135,7 @@ impl<'a> Runner<'a> {
 
     /// Counts and logs the end of a call.
     fn record(&mut self, exit: Option<&Exit>) {
-        let (job, now) = (self.job.name.as_str(), self.shared.clock.now());
+        let (job, now) = (self.job.name.as_str(), self.context.clock.now());
         let result = match exit {
             Some(Exit::Succeeded) => {
                 if self.job.period.is_none_or(|period| period >= LOG_INTERVAL) {
@@ -146,13 +146,13 @@ impl<'a> Runner<'a> {
             Some(Exit::Failed { what, error }) => {
                 if self.logged_at.is_none_or(|at| now >= at + LOG_INTERVAL) {
                     self.logged_at = Some(now);
-                    let error = error.as_ref().map(|text| self.shared.redaction.line(text));
+                    let error = error.as_ref().map(|text| self.context.redaction.line(text));
                     self.publisher.log_failure(what, error);
                 }
                 "failed"
             }
             Some(Exit::Interrupted { error: Some(error) }) => {
-                let error = self.shared.redaction.line(error);
+                let error = self.context.redaction.line(error);
                 tracing::info!(job, error, "the job stopped for a handover");
                 "interrupted"
             }
@@ -176,7 +176,7 @@ impl<'a> Runner<'a> {
 
     /// Waits until the last call is dropped. If that takes a lease, the job blocks its thread, and the member steps down.
     pub(super) async fn join(&mut self, epoch: u64) -> Option<()> {
-        let (leadership, lease) = (&self.shared.leadership, self.shared.timings.lease);
+        let (leadership, lease) = (&self.context.leadership, self.context.timings.lease);
         if timeout(lease, self.task.join_next()).await.is_ok() {
             return Some(());
         }
@@ -196,7 +196,7 @@ impl<'a> Runner<'a> {
         if self.task.try_join_next().is_none() && !self.task.is_empty() {
             self.publisher.set_problem("is blocking its thread");
             let unblocked = self.task.join_next();
-            self.shared.leadership.during(epoch, unblocked).await?;
+            self.context.leadership.during(epoch, unblocked).await?;
             self.publisher.clear_problem();
         }
         Some(())
@@ -206,27 +206,27 @@ impl<'a> Runner<'a> {
 /// Publishes the state of one job in this member's heartbeat.
 #[derive(Clone, Copy)]
 pub(super) struct JobPublisher<'a> {
-    shared: &'a Shared,
+    context: &'a Context,
     pub(super) name: &'a str,
 }
 
 impl JobPublisher<'_> {
     /// Changes the state. A change of its problem is announced at once, and any other with the next heartbeat.
     pub(super) fn update(self, change: impl FnOnce(&mut JobState)) {
-        if let Some(job) = self.shared.jobs().get_mut(self.name) {
+        if let Some(job) = self.context.jobs().get_mut(self.name) {
             let before = job.state.fault().cloned();
             change(&mut job.state);
             if job.state.fault() != before.as_ref() {
-                self.shared.wake_heartbeats.notify_one();
-                self.shared.wake_election.notify_one();
+                self.context.wake_heartbeats.notify_one();
+                self.context.wake_election.notify_one();
             }
         }
     }
 
     /// Logs a failure once. If it is about to degrade the check `cluster`, the line of that check has the error.
     fn log_failure(self, what: &str, error: Option<String>) {
-        let is_healthy = self.shared.check_is(NAME, CheckStatus::Healthy);
-        let mut jobs = self.shared.jobs();
+        let is_healthy = self.context.check_is(NAME, CheckStatus::Healthy);
+        let mut jobs = self.context.jobs();
         let is_first = is_healthy && jobs.values().all(|job| job.unlogged_error.is_none());
         if let Some(job) = jobs.get_mut(self.name).filter(|_| is_first) {
             job.unlogged_error = error;
@@ -238,7 +238,7 @@ impl JobPublisher<'_> {
 
     /// Counts a round with this `result`.
     pub(super) fn count(self, result: &str) {
-        let mut jobs = self.shared.jobs();
+        let mut jobs = self.context.jobs();
         let job = jobs.get_mut(self.name);
         if let Some(count) = job.and_then(|job| job.round_counts.get_mut(result)) {
             *count += 1;
@@ -255,6 +255,6 @@ impl JobPublisher<'_> {
 
     /// Adds this member's name to `what`.
     pub(super) fn here(self, what: &str) -> String {
-        format!("{what} on `{}`", self.shared.me.name)
+        format!("{what} on `{}`", self.context.me.name)
     }
 }

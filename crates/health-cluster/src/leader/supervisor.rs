@@ -7,25 +7,25 @@ use std::time::Duration;
 use health_core::{Health, Probe};
 use tokio::time::sleep;
 
+use super::context::Context;
 use super::job::Job;
 use super::job_status::JobState;
 use super::periodic;
 use super::runner::{Exit, Runner};
-use crate::shared::Shared;
 
 const STARTUP_POLL: Duration = Duration::from_millis(50);
 /// An endless job has recovered when it has run this much longer than its timeout.
 const RECOVERY: Duration = Duration::from_secs(60);
 
 /// Runs `job` until the membership ends.
-pub(crate) async fn run(shared: Arc<Shared>, job: Job) {
+pub(crate) async fn run(context: Arc<Context>, job: Job) {
     // Like a worker, a job waits for startup tasks such as a migration.
     let is_starting = |health: Health| !health.verdict(Probe::Startup).passing;
-    while shared.health.upgrade().is_some_and(is_starting) {
+    while context.health.upgrade().is_some_and(is_starting) {
         sleep(STARTUP_POLL).await;
     }
-    let (leadership, name) = (&shared.leadership, job.name.clone());
-    let mut runner = Runner::new(&shared, &name, job);
+    let (leadership, name) = (&context.leadership, job.name.clone());
+    let mut runner = Runner::new(&context, &name, job);
     while let Some(epoch) = leadership.next_term().await {
         // After `None` the same term may follow, if it was extended at the last moment.
         if lead(&mut runner, epoch).await.is_some() {
@@ -47,16 +47,16 @@ async fn lead(runner: &mut Runner<'_>, epoch: u64) -> Option<()> {
 }
 
 async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Option<()> {
-    let (shared, publisher) = (runner.shared, runner.publisher);
-    let lease = shared.timings.lease;
+    let (context, publisher) = (runner.context, runner.publisher);
+    let lease = context.timings.lease;
     let recovery = runner.job.timeout.saturating_add(RECOVERY);
     let mut backoff = lease / 2;
-    while let Some(working) = shared.leadership.begin_work(epoch).await {
+    while let Some(working) = context.leadership.begin_work(epoch).await {
         let recover = async {
             sleep(recovery).await;
             backoff = lease / 2;
             // During a handover, the problem may be that the job is delaying it.
-            if shared.leadership.may_work(epoch) {
+            if context.leadership.may_work(epoch) {
                 publisher.clear_problem();
             }
             pending().await
@@ -75,7 +75,7 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Option<()> {
         if !matches!(exit, Exit::Failed { .. }) {
             break;
         }
-        shared.leadership.during(epoch, sleep(backoff)).await?;
+        context.leadership.during(epoch, sleep(backoff)).await?;
         backoff = (backoff * 2).min(lease * 4);
     }
     Some(())

@@ -18,9 +18,10 @@ use tokio::time::{Instant, sleep};
 use crate::clock::Clock;
 use crate::driver::Driver;
 use crate::extension::ClusterExtension;
+use crate::leader::context::NAME;
 use crate::membership::member::Heartbeat;
 use crate::membership::transport::{Responder, Transport};
-use crate::shared::{NAME, Shared};
+use crate::shared::Shared;
 use crate::{Cluster, MemoryStore, Record, Records, Store, StoreError, Version};
 
 pub(super) const SECOND: Duration = Duration::from_secs(1);

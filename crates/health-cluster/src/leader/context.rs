@@ -1,0 +1,79 @@
+//! What the election and the jobs know of their member.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use health_core::integration::{Redaction, WeakHealth, lock};
+use health_core::{CheckState, CheckStatus};
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use super::job_status::{JobStates, OwnJob};
+use super::leadership::{Leadership, Stop};
+use crate::clock::Clock;
+use crate::membership::member::MemberId;
+use crate::store::Timings;
+use crate::store::client::StoreClient;
+
+/// The name of the check and of the extension.
+pub(crate) const NAME: &str = "cluster";
+
+pub(crate) struct Context {
+    pub(crate) health: WeakHealth,
+    pub(crate) redaction: Redaction,
+    pub(crate) me: MemberId,
+    pub(crate) timings: Timings,
+    pub(crate) clock: Arc<Clock>,
+    /// Its calls time out after an interval.
+    pub(crate) store: StoreClient,
+    pub(crate) leadership: Leadership,
+    pub(crate) wake_election: Notify,
+    pub(crate) wake_heartbeats: Arc<Notify>,
+    pub(crate) jobs: Mutex<BTreeMap<String, OwnJob>>,
+}
+
+impl Context {
+    /// The jobs of this member, by name. Take no other lock while the guard lives.
+    pub(crate) fn jobs(&self) -> MutexGuard<'_, BTreeMap<String, OwnJob>> {
+        lock(&self.jobs)
+    }
+
+    pub(crate) fn check_state(&self, name: &str) -> Option<Arc<CheckState>> {
+        self.health.upgrade()?.check_state(name)
+    }
+
+    /// Whether the check `name` has this `status`. The node logs only the results that change the status.
+    pub(crate) fn check_is(&self, name: &str, status: CheckStatus) -> bool {
+        let check = self.check_state(name);
+        check.is_some_and(|check| check.status() == status)
+    }
+
+    pub(crate) fn job_states(&self) -> JobStates {
+        let jobs = self.jobs();
+        jobs.iter()
+            .map(|(name, job)| (name.clone(), job.state.clone()))
+            .collect()
+    }
+
+    /// Hands over permanently. Waits for the jobs, and drops those that still run after `limit`.
+    pub(crate) async fn drain(&self, limit: Duration) -> Result<(), String> {
+        self.leadership.request(Stop::Retire);
+        let stopped = timeout(limit, self.leadership.work_stopped()).await;
+        if stopped.is_err() {
+            self.leadership.request_drop();
+            self.leadership.work_stopped().await;
+        }
+        match self.jobs().iter().find(|(_, job)| job.was_dropped) {
+            Some((name, _)) => Err(format!("the job `{name}` was cancelled before it finished")),
+            None => Ok(()),
+        }
+    }
+
+    /// Ends the membership. Waits for the jobs, and then at most for a lease.
+    pub(crate) async fn leave(&self) {
+        self.leadership.request(Stop::Leave);
+        self.leadership.work_stopped().await;
+        let _ = timeout(self.timings.lease, self.leadership.closed()).await;
+    }
+}
