@@ -7,8 +7,8 @@ pub(crate) mod statistics;
 pub(crate) mod status;
 pub(crate) mod tracker;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_core::integration::lock;
@@ -19,10 +19,9 @@ use crate::alert::level::Condition;
 use crate::error::LagError;
 use crate::measure::sample::Lag;
 use crate::monitor::follower::Follower;
-use crate::monitor::shared::{FollowerEntry, PolledSource, RegisteredState, Shared};
+use crate::monitor::shared::{FollowerEntry, PolledSource, Shared};
 use crate::monitor::statistics::Statistics;
 use crate::monitor::status::FollowerStatus;
-use crate::monitor::tracker::FollowerTracker;
 use crate::name::validate_name;
 
 /// The maximum number of followers of one monitor.
@@ -113,16 +112,10 @@ impl LagMonitor {
         if registry.followers.len() >= MAX_FOLLOWERS {
             return Err(LagError::Full);
         }
-        let state = RegisteredState {
-            tracker: FollowerTracker::new(now),
-            leader: registry.leader(leader.as_ref()),
-        };
-        let entry = Arc::new(FollowerEntry {
-            name: Arc::clone(&name),
-            leader,
-            policy: Arc::clone(self.shared.policy_of(&name)),
-            state: Mutex::new(Some(state)),
-        });
+        let shared_leader = registry.leader(leader.as_ref());
+        let policy = Arc::clone(self.shared.policy_of(&name));
+        let entry = FollowerEntry::new(Arc::clone(&name), leader, shared_leader, policy, now);
+        let entry = Arc::new(entry);
         registry.followers.insert(name, Arc::clone(&entry));
         Ok(self.handle(entry))
     }

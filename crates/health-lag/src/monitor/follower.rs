@@ -176,16 +176,14 @@ impl Follower {
     }
 
     pub(crate) fn status_at(&self, now: Duration) -> Option<FollowerStatus> {
-        self.inspect_at(now, |tracker| {
-            FollowerStatus::new(&self.entry, tracker, now)
-        })
+        self.inspect_at(now, |tracker| self.entry.status(tracker, now))
     }
 
     /// `None` if the follower is no longer registered.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
         let now = self.shared.now();
         self.inspect_at(now, |tracker| Snapshot {
-            status: FollowerStatus::new(&self.entry, tracker, now),
+            status: self.entry.status(tracker, now),
             last: tracker.last,
         })
     }

@@ -98,7 +98,7 @@ impl Shared {
 
     pub(crate) fn unregister(&self, entry: &FollowerEntry) {
         let mut registry = lock(&self.registry);
-        if !self.close(entry, self.now()) {
+        if !entry.close(self, self.now()) {
             return;
         }
         registry.followers.remove(&entry.name);
@@ -107,17 +107,6 @@ impl Shared {
         {
             registry.leaders.remove(name);
         }
-    }
-
-    /// Ends the alerts of a follower and forgets its state. Returns false if that was done already.
-    fn close(&self, entry: &FollowerEntry, now: Duration) -> bool {
-        let mut state = lock(&entry.state);
-        let Some(RegisteredState { mut tracker, .. }) = state.take() else {
-            return false;
-        };
-        let changes = tracker.end_alerts();
-        self.report(entry, &tracker, &changes, now);
-        true
     }
 
     /// Requests that the next poll of the matching leaders starts `interval` after the previous one, at the latest.
@@ -155,7 +144,7 @@ impl Shared {
         if changes.alerts.iter().all(Option::is_none) {
             return;
         }
-        let status = FollowerStatus::new(entry, tracker, at);
+        let status = entry.status(tracker, at);
         for (&kind, report) in AlertKind::ALL.iter().zip(changes.alerts) {
             let Some((event, level)) = report else {
                 continue;
@@ -193,4 +182,37 @@ pub(crate) struct FollowerEntry {
 pub(crate) struct RegisteredState {
     pub(crate) tracker: FollowerTracker,
     pub(crate) leader: Arc<Mutex<Leader>>,
+}
+
+impl FollowerEntry {
+    pub(crate) fn new(
+        name: Arc<str>,
+        leader_name: Option<Arc<str>>,
+        leader: Arc<Mutex<Leader>>,
+        policy: Arc<LagPolicy>,
+        now: Duration,
+    ) -> Self {
+        let tracker = FollowerTracker::new(now);
+        Self {
+            name,
+            leader: leader_name,
+            policy,
+            state: Mutex::new(Some(RegisteredState { tracker, leader })),
+        }
+    }
+
+    /// Ends the alerts of the follower and forgets its state. Returns false if that was done already.
+    pub(crate) fn close(&self, shared: &Shared, now: Duration) -> bool {
+        let mut state = lock(&self.state);
+        let Some(RegisteredState { mut tracker, .. }) = state.take() else {
+            return false;
+        };
+        let changes = tracker.end_alerts();
+        shared.report(self, &tracker, &changes, now);
+        true
+    }
+
+    pub(crate) fn status(&self, tracker: &FollowerTracker, now: Duration) -> FollowerStatus {
+        FollowerStatus::new(&self.name, self.leader.as_ref(), tracker, now, &self.policy)
+    }
 }

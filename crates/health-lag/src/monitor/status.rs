@@ -8,8 +8,8 @@ use serde::Serialize;
 use crate::alert::level::{Condition, Conditions, Level};
 use crate::convert::{optional_seconds, seconds};
 use crate::measure::sample::{Evidence, Lag};
-use crate::monitor::shared::FollowerEntry;
 use crate::monitor::tracker::FollowerTracker;
+use crate::policy::LagPolicy;
 use crate::predict::forecast::{Crossing, Forecast, Trend};
 use crate::predict::history::History;
 
@@ -108,16 +108,21 @@ pub struct FollowerStatus {
 }
 
 impl FollowerStatus {
-    pub(crate) fn new(entry: &FollowerEntry, tracker: &FollowerTracker, now: Duration) -> Self {
-        let policy = &entry.policy;
+    pub(crate) fn new(
+        follower: &Arc<str>,
+        leader: Option<&Arc<str>>,
+        tracker: &FollowerTracker,
+        now: Duration,
+        policy: &LagPolicy,
+    ) -> Self {
         let state = tracker.state.state();
         let (last, rates) = (tracker.last, tracker.rates());
         let since = |at: Duration| now.saturating_sub(at);
         let backlog = last.map(|last| last.backlog);
         let reached = |limit: Option<u64>| limit.filter(|_| backlog >= limit);
         let mut status = Self {
-            follower: Arc::clone(&entry.name),
-            leader: entry.leader.clone(),
+            follower: Arc::clone(follower),
+            leader: leader.cloned(),
             level: state.level,
             conditions: state.conditions,
             lasted: since(tracker.state.since()),
