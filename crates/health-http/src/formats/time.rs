@@ -2,8 +2,19 @@
 
 use std::fmt;
 use std::time::Duration;
+#[cfg(any(feature = "ui", test))]
+use std::time::SystemTime;
 
 pub(crate) use health_core::integration::json::{Timestamp, nanos};
+
+/// Milliseconds since 1970; 0 for a time before.
+#[cfg(feature = "ui")]
+pub(crate) fn unix_millis(time: SystemTime) -> u64 {
+    let since = time
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}
 
 /// An uptime, written in whole seconds: `24h0m0s`, `1m5s`, `7s`.
 #[derive(Clone, Copy, Debug)]
@@ -23,8 +34,6 @@ impl fmt::Display for Uptime {
 
 #[cfg(test)]
 mod tests {
-    use std::time::SystemTime;
-
     use super::*;
 
     #[test]

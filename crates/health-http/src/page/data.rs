@@ -1,27 +1,36 @@
 //! The data of the page, as JSON. It may change with the page; programs read `/health`.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use health_core::integration::millis;
 use health_core::{
-    CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Status,
-    extension::Row,
-    integration::{Change, Subject, extension_sections, timeline},
+    CheckState, CheckStatus, Impact, NodeStatus, Probe, Report, Status,
+    extension::{Row, Section},
+    integration::{Change, Subject, Timeline},
     model::{Cause, History, ReadinessOverride},
 };
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::clock;
 use crate::formats::json;
+use crate::formats::time::unix_millis;
 
 /// How many past runs of a check are shown.
 const RUNS: usize = 30;
 /// Changes are sent again for this long, in milliseconds, because an event can arrive after its time.
 const OVERLAP: u64 = 2_000;
+
+/// The sources of the data.
+pub(super) struct View<'a> {
+    pub(super) report: &'a Report,
+    pub(super) now: SystemTime,
+    pub(super) timeline: &'a Timeline,
+    pub(super) sections: &'a BTreeMap<String, Section>,
+}
 
 /// Times are milliseconds since 1970, unless the name says otherwise.
 #[derive(Serialize)]
@@ -78,18 +87,20 @@ struct SectionJson<'a> {
 }
 
 /// The data. If a time in milliseconds is given, only the checks that changed `after` it are included.
-pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
-    let report = health.report();
-    let now = unix_millis(clock::wall());
-    let timeline = timeline(health);
-    let sections = extension_sections(health);
+pub(super) fn render(
+    view: &View<'_>,
+    after: Option<u64>,
+    history: impl Fn(&str) -> Option<History>,
+) -> Vec<u8> {
+    let report = view.report;
+    let now = unix_millis(view.now);
     // If the clock was set back, nothing would seem new.
     let after = after.filter(|after| *after <= now);
     let checks = report
         .checks
         .iter()
         .filter(|check| after.is_none_or(|after| changed(check, after)))
-        .map(|check| PageCheckJson::new(check, health.history(check.name())))
+        .map(|check| PageCheckJson::new(check, history(check.name())))
         .collect();
     json(&StateJson {
         now,
@@ -98,17 +109,19 @@ pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
         status: report.status,
         message: &report.message,
         readiness_override: report.readiness_override.as_ref(),
-        since: timeline.since.map(unix_millis),
+        since: view.timeline.since.map(unix_millis),
         start_time: unix_millis(report.start_time),
         score: report.score,
         registry: registry(&report.checks),
         checks,
-        transitions: timeline
+        transitions: view
+            .timeline
             .changes
             .iter()
             .map(|change| transition(change))
             .collect(),
-        sections: sections
+        sections: view
+            .sections
             .iter()
             .map(|(name, section)| SectionJson {
                 name,
@@ -198,18 +211,17 @@ impl<'a> PageCheckJson<'a> {
 }
 
 fn schedule(check: &CheckState) -> String {
+    let spec = check.spec();
+    let time = humantime::format_duration;
     if check.is_reporter() {
-        return "when the service reports".to_owned();
+        "when the service reports".to_owned()
+    } else {
+        format!(
+            "every {}, timeout {}",
+            time(spec.interval()),
+            time(spec.timeout())
+        )
     }
-    let interval = humantime::format_duration(check.spec().interval());
-    let timeout = humantime::format_duration(check.spec().timeout());
-    format!("every {interval}, timeout {timeout}")
-}
-
-/// Milliseconds since 1970; 0 for a time before.
-fn unix_millis(time: SystemTime) -> u64 {
-    let since = time.duration_since(SystemTime::UNIX_EPOCH);
-    u64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Runs {

@@ -144,23 +144,8 @@ impl Connection {
 
     /// The limit that the connection exceeds at `now`. `closing` is when the server began to close.
     pub(crate) fn timeout(&self, now: Instant, closing: Option<Instant>) -> Option<Timeout> {
-        use ConnectionPhase::{Blocked, Head, Idle, New};
         let (phase, since) = *lock(&self.phase);
-        let limits = &self.shared.limits;
-        let lasted = |since| now.saturating_duration_since(since);
-        let age = lasted(self.opened);
-        match phase {
-            New | Head if lasted(since) >= limits.header_timeout => Some(Timeout::Header),
-            Idle if lasted(since) >= limits.idle_timeout => Some(Timeout::Idle),
-            Blocked if lasted(since) >= limits.write_timeout => Some(Timeout::Write),
-            New | Idle if age >= limits.max_age => Some(Timeout::Age),
-            // The last response gets some time.
-            _ if age >= limits.max_age.saturating_add(limits.write_timeout) => Some(Timeout::Age),
-            New | Idle if lasted(since.max(closing?)) >= limits.close_timeout => {
-                Some(Timeout::Close)
-            }
-            _ => None,
-        }
+        timeout(&self.shared.limits, phase, since, self.opened, closing, now)
     }
 
     /// Whether the response that is sent at `now` is the last one.
@@ -229,6 +214,33 @@ impl Drop for OpenGuard<'_> {
     }
 }
 
+fn timeout(
+    limits: &Limits,
+    phase: ConnectionPhase,
+    since: Instant,
+    opened: Instant,
+    closing: Option<Instant>,
+    now: Instant,
+) -> Option<Timeout> {
+    let lasted = |since| now.saturating_duration_since(since);
+    let age = lasted(opened);
+    let is_silent = matches!(phase, ConnectionPhase::New | ConnectionPhase::Idle);
+    match phase {
+        ConnectionPhase::New | ConnectionPhase::Head if lasted(since) >= limits.header_timeout => {
+            Some(Timeout::Header)
+        }
+        ConnectionPhase::Idle if lasted(since) >= limits.idle_timeout => Some(Timeout::Idle),
+        ConnectionPhase::Blocked if lasted(since) >= limits.write_timeout => Some(Timeout::Write),
+        _ if is_silent && age >= limits.max_age => Some(Timeout::Age),
+        // The last response gets some time.
+        _ if age >= limits.max_age.saturating_add(limits.write_timeout) => Some(Timeout::Age),
+        _ if is_silent => closing
+            .filter(|closing| lasted(since.max(*closing)) >= limits.close_timeout)
+            .map(|_| Timeout::Close),
+        _ => None,
+    }
+}
+
 /// A socket whose traffic sets the phase of its connection.
 struct TrackedSocket<'a> {
     socket: Box<dyn Socket>,
@@ -241,23 +253,25 @@ impl TrackedSocket<'_> {
     /// Only the first bytes of a head are activity, so a client cannot keep its connection by
     /// sending the rest byte by byte.
     fn record_read(&self, has_arrived: bool) {
-        use ConnectionPhase::{Head, Idle, New, Response};
         let (phase, _) = *lock(&self.connection.phase);
         let next = match (phase, has_arrived) {
-            (New | Idle | Response, true) => Head,
-            (Response, false) => Idle,
+            (ConnectionPhase::New | ConnectionPhase::Idle | ConnectionPhase::Response, true) => {
+                ConnectionPhase::Head
+            }
+            (ConnectionPhase::Response, false) => ConnectionPhase::Idle,
             _ => return,
         };
         self.connection.enter(next);
     }
 
     fn record_write(&self, is_blocked: bool) {
-        use ConnectionPhase::{Blocked, Response};
         let (phase, _) = *lock(&self.connection.phase);
         let next = match (phase, is_blocked) {
-            (Response, true) => Blocked,
+            (ConnectionPhase::Response, true) => ConnectionPhase::Blocked,
             // Each part that the client reads is activity.
-            (Response | Blocked, false) => Response,
+            (ConnectionPhase::Response | ConnectionPhase::Blocked, false) => {
+                ConnectionPhase::Response
+            }
             _ => return,
         };
         self.connection.enter(next);
@@ -328,8 +342,7 @@ mod tests {
             close_timeout: ms(50),
             ..Limits::default()
         };
-        let connection = Connection::new(&Shared::new(limits));
-        let opened = connection.opened;
+        let opened = clock::now();
         for (phase, since, now, expected) in [
             (New, 0, 99, None),
             (New, 0, 100, Some(Timeout::Header)),
@@ -348,8 +361,14 @@ mod tests {
             // maximum age.
             (Blocked, 1299, 1300, Some(Timeout::Age)),
         ] {
-            *lock(&connection.phase) = (phase, opened + ms(since));
-            let found = connection.timeout(opened + ms(now), None);
+            let found = timeout(
+                &limits,
+                phase,
+                opened + ms(since),
+                opened,
+                None,
+                opened + ms(now),
+            );
             assert_eq!(found, expected, "{phase:?} from {since} at {now}");
         }
         // The server closes from 30 on.
@@ -362,8 +381,14 @@ mod tests {
             (Service, 0, 500, None),
         ] {
             let closing = Some(opened + ms(30));
-            *lock(&connection.phase) = (phase, opened + ms(since));
-            let found = connection.timeout(opened + ms(now), closing);
+            let found = timeout(
+                &limits,
+                phase,
+                opened + ms(since),
+                opened,
+                closing,
+                opened + ms(now),
+            );
             assert_eq!(found, expected, "{phase:?} from {since} at {now}, closing");
         }
     }
