@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use crate::clock;
 use crate::http_client::{BoxError, Client, ClientOptions, read};
+use crate::output::print_error;
 use crate::target::{ProbeTarget, Transport};
 
 /// Longer than the service lets a command run.
@@ -131,7 +132,7 @@ impl AdminRequest {
     async fn wait_for_verdict(&self, version: &Value, watch: Duration) -> Result<(), String> {
         let arguments = json!({"name": self.options.arguments.get("name"), "version": version});
         let deadline = clock::now() + watch + TIMEOUT;
-        crate::print_error(&format!(
+        print_error(&format!(
             "version {version} is active; waiting for the verdict"
         ));
         loop {

@@ -6,18 +6,19 @@ mod clock;
 mod columns;
 mod grpc;
 mod http_client;
+mod output;
 mod probe;
 mod probe_result;
 mod report;
 mod target;
 mod watch;
 
-use std::io::{self, Write as _};
 use std::process::ExitCode;
 
 use tokio::runtime;
 
 use arguments::Command;
+use output::{print, print_error};
 use probe_result::one_line;
 
 fn main() -> ExitCode {
@@ -50,16 +51,6 @@ fn run() -> Result<ExitCode, String> {
     // A closed pipe does not change the exit code.
     let _ = print(&text);
     Ok(ExitCode::from(u8::from(!passing)))
-}
-
-fn print_error(error: &str) {
-    let _ = writeln!(io::stderr(), "health: {}", one_line(error, usize::MAX));
-}
-
-fn print(text: &str) -> io::Result<()> {
-    let mut stdout = io::stdout();
-    stdout.write_all(text.as_bytes())?;
-    stdout.flush()
 }
 
 fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> {

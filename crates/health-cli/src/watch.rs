@@ -17,10 +17,11 @@ use tokio::signal::windows::{ctrl_break, ctrl_c};
 use tokio::time::sleep;
 
 use crate::http_client::Client;
+use crate::output::print;
 use crate::probe_result::ProbeResult;
 use crate::report::RemoteReport;
 use crate::target::{ProbeTarget, Transport};
-use crate::{clock, grpc, print};
+use crate::{clock, grpc};
 use table::{Table, WatchRow};
 
 /// The time between a response of a node and the next request.

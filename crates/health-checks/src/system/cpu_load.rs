@@ -3,7 +3,7 @@
 use health_core::{CheckExt, Outcome, Registration};
 use sysinfo::{CpuRefreshKind, LoadAvg, System};
 
-use super::system_check;
+use super::schedule::system_check;
 use crate::limits::StatusLimits;
 use crate::validation::Validated;
 

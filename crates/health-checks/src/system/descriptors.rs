@@ -5,7 +5,8 @@ use std::io;
 use health_core::integration::to_f64;
 use health_core::{CheckExt, Outcome, Registration};
 
-use super::{process, system_check};
+use super::process;
+use super::schedule::system_check;
 use crate::limits::{FRACTIONS, StatusLimits, percent};
 use crate::validation::Validated;
 

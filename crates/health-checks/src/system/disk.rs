@@ -8,8 +8,8 @@ use health_core::integration::lock;
 use health_core::{CheckExt, Outcome, Registration, Status};
 
 use super::mount::Mount;
+use super::schedule::system_check;
 use super::space::{self, Inodes, Space};
-use super::system_check;
 use super::writable::write_error;
 use crate::limits::{FRACTIONS, StatusLimits, percent, used_fraction};
 use crate::validation::{Validated, Validation, require};

@@ -6,7 +6,8 @@ use std::path::Path;
 use health_core::integration::to_f64;
 use health_core::{CheckExt, Outcome, Registration};
 
-use super::{cgroup, process, system_check};
+use super::schedule::system_check;
+use super::{cgroup, process};
 use crate::limits::{FRACTIONS, StatusLimits, percent};
 use crate::validation::{Validated, Validation, require};
 
