@@ -160,7 +160,7 @@ fn fitness(shared: &Shared) -> Fitness {
 
 /// The time until the next slot of the candidate with this `rank`. Clocks that disagree only make the turns uneven.
 fn next_turn(rank: usize, candidates: usize, slot: Duration, unix_ms: u64) -> Option<Duration> {
-    let slot_ms = millis(slot).max(1);
+    let slot_ms = millis(slot).clamp(1, u32::MAX.into());
     let period = slot_ms * candidates.min(SUCCESSORS) as u64;
     let elapsed = (unix_ms + slot_ms * rank as u64) % period;
     (rank < SUCCESSORS).then(|| Duration::from_millis(period - elapsed))
@@ -182,6 +182,14 @@ mod tests {
                 let turn = next_turn(rank, expected.len(), Duration::from_millis(40), unix_ms);
                 assert_eq!(turn, wait.map(Duration::from_millis));
             }
+        }
+    }
+
+    #[test]
+    fn the_longest_slot_does_not_overflow() {
+        for rank in 0..SUCCESSORS {
+            let turn = next_turn(rank, SUCCESSORS, Duration::MAX, 1_200);
+            assert!(turn > Some(Duration::from_secs(3600)), "{turn:?}");
         }
     }
 }
