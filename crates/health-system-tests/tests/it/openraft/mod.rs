@@ -316,3 +316,12 @@ async fn states_of_a_real_cluster() {
         router.node(id).shutdown().await.unwrap();
     }
 }
+
+/// The membership lists the addresses of the nodes, which may hold credentials.
+#[tokio::test(start_paused = true)]
+async fn debug_hides_the_membership() {
+    let metrics = cluster().await.node(1).metrics();
+    assert!(format!("{metrics:?}").contains("membership"));
+    let text = format!("{:?}", OpenraftLeader::new(metrics));
+    assert!(!text.contains("membership"), "{text}");
+}
