@@ -36,6 +36,7 @@ pub(crate) struct AcceptLoop<S> {
     service: S,
     transport: Transport,
     shared: Arc<Shared>,
+    /// In the order in which they were accepted.
     open: Vec<OpenConnection>,
     /// When the server began to close.
     closing: Option<Instant>,
@@ -135,16 +136,19 @@ where
     /// a request that has arrived is read before its connection can be evicted.
     async fn make_room(&mut self, turns: usize) {
         for _ in 0..turns {
+            if self.is_full() {
+                yield_now().await;
+            }
             self.reap();
-            if self.open.len() < self.shared.limits.connections {
+            if !self.is_full() {
                 return;
             }
-            yield_now().await;
         }
-        self.reap();
-        if self.open.len() >= self.shared.limits.connections {
-            self.evict();
-        }
+        self.evict();
+    }
+
+    fn is_full(&self) -> bool {
+        self.open.len() >= self.shared.limits.connections
     }
 
     /// Forgets the connections that have ended.
@@ -155,10 +159,12 @@ where
 
     /// Closes the connection that has been inactive for longest, and returns its task.
     fn evict(&mut self) -> Option<JoinHandle<()>> {
-        let connections = self.open.iter().enumerate();
-        let longest = connections.min_by_key(|(_, connection)| connection.state.last_active());
-        let (position, _) = longest?;
-        let task = self.open.swap_remove(position).task;
+        let states = self.open.iter().map(|connection| &connection.state);
+        // Connections that opened after the last activity of the oldest one have been active since.
+        let bound = self.open.first()?.state.last_active();
+        let candidates = states.take_while(|state| state.opened <= bound).enumerate();
+        let (position, _) = candidates.min_by_key(|(_, state)| state.last_active())?;
+        let task = self.open.remove(position).task;
         task.abort();
         self.shared.count(|counts| counts.evicted += 1);
         Some(task)

@@ -115,7 +115,7 @@ pub(crate) enum Timeout {
 #[derive(Debug)]
 pub(crate) struct Connection {
     shared: Arc<Shared>,
-    opened: Instant,
+    pub(crate) opened: Instant,
     /// The current phase, and when it began.
     phase: Mutex<(ConnectionPhase, Instant)>,
 }
