@@ -1,6 +1,6 @@
 //! The records of a cluster in a table.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -351,12 +351,7 @@ fn sqlstate(error: &ServerError) -> Option<&str> {
 
 /// Encodes arbitrary bytes as an SQL expression.
 fn literal(bytes: impl AsRef<[u8]>) -> String {
-    let mut sql = "pg_catalog.decode('".to_owned();
-    for byte in bytes.as_ref() {
-        // Writing to a string cannot fail.
-        let _ = write!(sql, "{byte:02x}");
-    }
-    sql + "', 'hex')"
+    format!("pg_catalog.decode('{}', 'hex')", hex::encode(bytes))
 }
 
 fn record(row: &TextRow) -> Option<(String, Record)> {

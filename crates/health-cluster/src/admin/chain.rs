@@ -4,7 +4,6 @@
 //! and cannot hide one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 
 use ring::hmac;
 use serde::{Deserialize, Serialize};
@@ -84,11 +83,7 @@ impl AuditKey {
     }
 
     fn sign(&self, text: &str) -> String {
-        let mut hex = String::new();
-        for byte in hmac::sign(&self.0, text.as_bytes()).as_ref() {
-            let _ = write!(hex, "{byte:02x}");
-        }
-        hex
+        hex::encode(hmac::sign(&self.0, text.as_bytes()))
     }
 }
 

@@ -1,7 +1,6 @@
 //! Authenticates a request, checks the role, and runs the command between two audit entries.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::future::ready;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -209,19 +208,12 @@ fn describe(title: &str, object: &Value) -> String {
         if text.len() > MAX_RECORDED_VALUE {
             // A document is a string. Its content is hashed, so that `sha256sum` of the file agrees.
             let content = value.as_str().unwrap_or(&text);
-            text = format!("({} bytes, SHA-256 {})", content.len(), sha256(content));
+            let hash = hex::encode(digest(&SHA256, content.as_bytes()));
+            text = format!("({} bytes, SHA-256 {hash})", content.len());
         }
         words.push(format!("{name}={text}"));
     }
     words.join(" ")
-}
-
-fn sha256(text: &str) -> String {
-    let mut hex = String::new();
-    for byte in digest(&SHA256, text.as_bytes()).as_ref() {
-        let _ = write!(hex, "{byte:02x}");
-    }
-    hex
 }
 
 /// The command `maintenance`, unless a cluster provides it.

@@ -3,7 +3,6 @@
 //! The handshake proves that the peer owns the key of its certificate. The fingerprint is compared before the stream
 //! is returned, so no data is exchanged with a stranger.
 
-use std::fmt::Write as _;
 use std::io;
 use std::sync::Arc;
 
@@ -109,11 +108,7 @@ fn identify<T>(
 }
 
 fn fingerprint(certificate: &CertificateDer<'_>) -> String {
-    let mut hex = String::new();
-    for byte in digest(&SHA256, certificate).as_ref() {
-        let _ = write!(hex, "{byte:02x}");
-    }
-    hex
+    hex::encode(digest(&SHA256, certificate))
 }
 
 /// Verifies the signature of the handshake, and leaves the certificate to [`identify`].
