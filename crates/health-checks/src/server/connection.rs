@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use health_core::integration::lock;
+use scopeguard::{ScopeGuard, guard, guard_on_success};
 
 use super::error::{ErrorKind, ServerError, Stage, within};
 use crate::clock;
@@ -28,29 +29,12 @@ pub async fn with_connection<C, T>(
     query: impl AsyncFnOnce(&mut C) -> T,
     keep: impl FnOnce(&T) -> bool,
 ) -> T {
-    let mut borrowed = Borrowed {
-        connection: None,
-        close,
-    };
-    let answer = query(borrowed.connection.insert(connection)).await;
+    let mut connection = guard(connection, close);
+    let answer = query(&mut connection).await;
     if keep(&answer) {
-        borrowed.connection = None;
+        drop(ScopeGuard::into_inner(connection));
     }
     answer
-}
-
-struct Borrowed<C> {
-    /// `None` once the connection is back in its pool.
-    connection: Option<C>,
-    close: fn(C),
-}
-
-impl<C> Drop for Borrowed<C> {
-    fn drop(&mut self) {
-        if let Some(connection) = self.connection.take() {
-            (self.close)(connection);
-        }
-    }
 }
 
 /// The idle connections of a check or a store. Their number is bounded by the peak number of
@@ -185,30 +169,11 @@ impl<T> InFlight<T> {
 
     /// Runs `query`. Call [`wait`](Self::wait) first. Cancel safe: the next run waits for the query.
     pub async fn run(&self, query: QueryFuture<T>) -> T {
-        let mut running = Running {
-            query: None,
-            in_flight: self,
-        };
-        let answer = running.query.insert(query).await;
-        running.query = None;
+        // Keeps the query if the run is dropped, but not after a panic: that future must not be polled again.
+        let mut query = guard_on_success(query, |query| *lock(&self.0) = Some(query));
+        let answer = query.as_mut().await;
+        drop(ScopeGuard::into_inner(query));
         answer
-    }
-}
-
-/// Keeps an unanswered query when the run is dropped.
-struct Running<'a, T> {
-    query: Option<QueryFuture<T>>,
-    in_flight: &'a InFlight<T>,
-}
-
-impl<T> Drop for Running<'_, T> {
-    fn drop(&mut self) {
-        // A future that panicked must not be polled again.
-        if let Some(query) = self.query.take()
-            && !std::thread::panicking()
-        {
-            *lock(&self.in_flight.0) = Some(query);
-        }
     }
 }
 

@@ -17,6 +17,7 @@ use health_checks::server::{
 use health_checks::tls::install_provider;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder, Pool};
+use scopeguard::ScopeGuard;
 
 use super::address::{self, Mode};
 use super::{ConnectionSource, Executor, Keep, Response, ResultSet, TextRow, classify_code};
@@ -109,7 +110,7 @@ impl Executor for SharedPool {
         Some(Box::pin(async move {
             let opts = opts.ok_or_else(|| ServerError::new(ErrorKind::TimedOut(Stage::Pool)))?;
             let connection = Conn::new(opts).await.map_err(server_error)?;
-            Session::from(connection).send("SELECT 1").await.map(drop)
+            send(&mut session(connection), "SELECT 1").await.map(drop)
         }))
     }
 }
@@ -120,30 +121,10 @@ fn close(connection: Conn) {
 }
 
 /// A connection that logs out when it is dropped. A bare `Conn` does not, and the server logs "Aborted connection".
-struct Session(Option<Conn>);
+type Session = ScopeGuard<Conn, fn(Conn)>;
 
-impl From<Conn> for Session {
-    fn from(connection: Conn) -> Self {
-        Self(Some(connection))
-    }
-}
-
-impl Session {
-    async fn send(&mut self, sql: &str) -> Response {
-        let connection = self
-            .0
-            .as_mut()
-            .ok_or_else(|| ServerError::new(ErrorKind::Ended))?;
-        send(connection, sql).await
-    }
-}
-
-impl Drop for Session {
-    fn drop(&mut self) {
-        if let Some(connection) = self.0.take() {
-            close(connection);
-        }
-    }
+fn session(connection: Conn) -> Session {
+    scopeguard::guard(connection, close)
 }
 
 struct OwnConnection {
@@ -166,7 +147,7 @@ impl Executor for OwnConnection {
                 Some(connection) => connection,
                 None => within(deadline, Stage::Connect, self.connect()).await??,
             };
-            let result = within(deadline, Stage::Query, connection.send(sql)).await?;
+            let result = within(deadline, Stage::Query, send(&mut connection, sql)).await?;
             match result.as_ref().map_err(ServerError::kind) {
                 Ok(_) | Err(ErrorKind::Locked | ErrorKind::Cancelled) => {
                     if keep(&result) {
@@ -197,14 +178,14 @@ impl OwnConnection {
         let opts = self.resolved().await;
         let opts = opts.map_err(|error| ServerError::new(ErrorKind::Unreachable).quoting(error))?;
         let Some(addresses) = opts.resolved_ips() else {
-            return self.open(opts).await.map(Session::from);
+            return self.open(opts).await.map(session);
         };
         connect_to_any(addresses, |address| {
             let opts = OptsBuilder::from_opts(opts.clone()).resolved_ips(Some(vec![*address]));
             self.open(opts.into())
         })
         .await
-        .map(Session::from)
+        .map(session)
     }
 
     async fn open(&self, opts: Opts) -> Result<Conn, ServerError> {
