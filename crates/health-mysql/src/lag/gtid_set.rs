@@ -68,17 +68,18 @@ impl GtidSet {
 
     /// The number of transactions.
     pub(super) fn count(&self) -> u64 {
-        let ranges = self.0.values().flatten();
-        ranges.fold(0, |sum, (from, to)| sum.saturating_add(to - from + 1))
+        self.size().try_into().unwrap_or(u64::MAX)
     }
 
     /// How many of these transactions `leader` has too.
     pub(super) fn count_in(&self, leader: &Self) -> u64 {
-        let shared = self.0.iter().filter_map(|(from, mine)| {
-            let theirs = leader.0.get(from)?;
-            Some(shared(mine, theirs))
-        });
-        shared.fold(0, u64::saturating_add)
+        let shared = self.size() + leader.size() - self.union(leader).size();
+        shared.try_into().unwrap_or(u64::MAX)
+    }
+
+    fn size(&self) -> u128 {
+        let ranges = self.0.values().flatten();
+        ranges.map(|(from, to)| u128::from(to - from + 1)).sum()
     }
 
     pub(super) fn union(&self, other: &Self) -> Self {
@@ -133,25 +134,6 @@ fn merge(ranges: &mut Vec<(u64, u64)>) {
         }
         touches
     });
-}
-
-/// How many transactions are in both.
-fn shared(mine: &[(u64, u64)], theirs: &[(u64, u64)]) -> u64 {
-    let mut theirs = theirs.iter().copied().peekable();
-    let mut count = 0_u64;
-    for &(from, to) in mine {
-        while let Some(&(begin, end)) = theirs.peek() {
-            let (first, last) = (from.max(begin), to.min(end));
-            if first <= last {
-                count = count.saturating_add(last - first + 1);
-            }
-            if end > to {
-                break;
-            }
-            theirs.next();
-        }
-    }
-    count
 }
 
 #[cfg(test)]
