@@ -13,7 +13,7 @@ use super::round_trip::{self, Deadline, RoundTripError, RoundTripStep, finish};
 use super::token;
 use crate::clock;
 use crate::limits::StatusLimits;
-use crate::validation::{Validated, Validation, require};
+use crate::validation::require;
 
 const NAME: &str = "key-value";
 const PREFIX: &str = "health-probe";
@@ -126,6 +126,8 @@ pub struct KeyValueCheck {
     prefix: String,
     propagation: Duration,
     limits: StatusLimits<Duration>,
+    /// A key that may exist. It must be deleted before another is put.
+    leftover: Mutex<Option<String>>,
 }
 
 impl KeyValueCheck {
@@ -136,6 +138,7 @@ impl KeyValueCheck {
             prefix: PREFIX.to_owned(),
             propagation: PROPAGATION,
             limits: round_trip::LIMITS,
+            leftover: Mutex::default(),
         }
     }
 
@@ -162,15 +165,6 @@ impl KeyValueCheck {
     pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Self {
         self.limits = StatusLimits::rising(degraded, unhealthy);
         self
-    }
-
-    fn validate(&self) -> Validation {
-        let is_visible = self.prefix.bytes().all(|byte| byte.is_ascii_graphic());
-        require(
-            is_visible && (1..=MAX_PREFIX).contains(&self.prefix.len()),
-            format!("invalid prefix: expected 1 to {MAX_PREFIX} visible ASCII characters"),
-        )?;
-        round_trip::validate_limits(self.limits)
     }
 
     /// `result` is the latency of the round trip.
@@ -202,27 +196,15 @@ impl fmt::Debug for KeyValueCheck {
 
 impl From<KeyValueCheck> for Registration {
     fn from(check: KeyValueCheck) -> Self {
-        let validation = check.validate();
-        let runner = KeyValueRunner {
-            check,
-            leftover: Mutex::default(),
-        };
-        Registration::new(NAME, runner)
+        Registration::new(NAME, check)
             .description("puts a value and gets it back")
             .interval(Duration::from_secs(90))
             .timeout(Duration::from_secs(20))
-            .validated(validation)
     }
 }
 
-struct KeyValueRunner {
-    check: KeyValueCheck,
-    /// A key that may exist. It must be deleted before another is put.
-    leftover: Mutex<Option<String>>,
-}
-
 #[async_trait]
-impl Check for KeyValueRunner {
+impl Check for KeyValueCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let started = clock::instant();
         let deadline = Deadline::new(started, cx, DELETE_TIME_DIVISOR);
@@ -235,7 +217,7 @@ impl Check for KeyValueRunner {
             Err(failure) => Err(failure),
         };
         if result.as_ref().is_err_and(RoundTripError::is_of_client)
-            && timeout_at(end.at.into(), self.check.store.is_busy()).await == Ok(true)
+            && timeout_at(end.at.into(), self.store.is_busy()).await == Ok(true)
         {
             return Outcome::degraded("the store responds, but the pool has no free connection")
                 .detail("result", "busy");
@@ -251,21 +233,30 @@ impl Check for KeyValueRunner {
         } else {
             None
         };
-        let outcome = self.check.outcome(&result, delete_error.is_none());
+        let outcome = self.outcome(&result, delete_error.is_none());
         let latency = result.as_ref().ok().copied();
         // The error of the round trip matters more than that of the deletion.
         let failures = result.err().into_iter().chain(delete_error);
         finish(outcome.detail("looks", reads), latency, failures)
     }
+
+    fn validate(&self) -> Result<(), String> {
+        let is_visible = self.prefix.bytes().all(|byte| byte.is_ascii_graphic());
+        require(
+            is_visible && (1..=MAX_PREFIX).contains(&self.prefix.len()),
+            format!("invalid prefix: expected 1 to {MAX_PREFIX} visible ASCII characters"),
+        )?;
+        round_trip::validate_limits(self.limits)
+    }
 }
 
-impl KeyValueRunner {
+impl KeyValueCheck {
     /// Deletes the key that may exist. With `forget`, it is not deleted again.
     async fn delete(&self, deadline: Deadline, forget: bool) -> Result<(), RoundTripError> {
         let Some(key) = lock(&self.leftover).clone() else {
             return Ok(());
         };
-        let deleting = self.check.store.delete(&key);
+        let deleting = self.store.delete(&key);
         deadline.limit(RoundTripStep::Delete, deleting).await?;
         if forget {
             *lock(&self.leftover) = None;
@@ -275,7 +266,7 @@ impl KeyValueRunner {
 
     fn key(&self) -> String {
         let since = clock::wall().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let (prefix, id) = (&self.check.prefix, fastrand::u64(..));
+        let (prefix, id) = (&self.prefix, fastrand::u64(..));
         format!("{prefix}/{}/{id:016x}", since.as_secs())
     }
 
@@ -285,7 +276,7 @@ impl KeyValueRunner {
         deadline: Deadline,
         reads: &mut u32,
     ) -> Result<Duration, RoundTripError> {
-        let store = &self.check.store;
+        let store = &self.store;
         let (key, token) = (self.key(), token::generate());
         // Set before the put, because this future may be dropped during it.
         *lock(&self.leftover) = Some(key.clone());
@@ -293,7 +284,7 @@ impl KeyValueRunner {
         let putting = store.put(&key, token.as_bytes());
         deadline.limit(RoundTripStep::Put, putting).await?;
         let put = clock::instant();
-        let pause = (self.check.propagation / READS).clamp(MIN_PAUSE, MAX_PAUSE);
+        let pause = (self.propagation / READS).clamp(MIN_PAUSE, MAX_PAUSE);
         loop {
             *reads += 1;
             let value = deadline.limit(RoundTripStep::Get, store.get(&key)).await?;
@@ -307,16 +298,16 @@ impl KeyValueRunner {
                 None => {}
             }
             let since = now.saturating_duration_since(put);
-            if since >= self.check.propagation {
+            if since >= self.propagation {
                 return Err(RoundTripError::Timeout(
                     RoundTripStep::Wait,
-                    self.check.propagation,
+                    self.propagation,
                 ));
             }
             if now >= deadline.at {
                 return Err(deadline.missed(RoundTripStep::Wait));
             }
-            sleep(pause.min(self.check.propagation.saturating_sub(since))).await;
+            sleep(pause.min(self.propagation.saturating_sub(since))).await;
         }
     }
 }

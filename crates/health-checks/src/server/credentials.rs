@@ -16,15 +16,9 @@ pub struct Credentials {
 impl Credentials {
     /// Decodes a percent-encoded user and password; `None` if one is not valid UTF-8, or the user is empty.
     pub fn decode(user: &str, password: Option<&str>) -> Option<Self> {
-        let text = |encoded: &str| {
-            let decoded = percent_decode_str(encoded).decode_utf8().ok()?;
-            Some(decoded.into_owned())
-        };
-        let user = text(user).filter(|user| !user.is_empty())?;
-        let password = match password {
-            Some(password) => Some(text(password)?),
-            None => None,
-        };
+        let text = |encoded: &str| percent_decode_str(encoded).decode_utf8().map(String::from);
+        let user = text(user).ok().filter(|user| !user.is_empty())?;
+        let password = password.map(text).transpose().ok()?;
         Some(Self { user, password })
     }
 }

@@ -1,8 +1,7 @@
 //! Errors of servers: a public message that says what was observed, and the private error for the log.
 
 use std::borrow::Cow;
-use std::error::Error;
-use std::fmt::{self, Display};
+use std::fmt::Display;
 use std::future::Future;
 use std::io;
 use std::time::Instant;
@@ -123,26 +122,17 @@ impl ErrorKind {
 /// Return it from the steps of a check, and convert it with [`outcome`](Self::outcome) at the end.
 ///
 /// It has a public message, and may have an underlying error that only the log shows.
+#[derive(thiserror::Error)]
+#[error("{}", self.message("the server"))]
 pub struct ServerError {
     kind: ErrorKind,
     /// The code and the words of the server, or of the layer that failed.
     quote: Option<String>,
     /// The underlying error, which only the log shows.
+    #[source]
     error: Option<BoxError>,
     /// The latency of the answer before the error.
     latency_ms: Option<f64>,
-}
-
-impl Display for ServerError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message("the server"))
-    }
-}
-
-impl Error for ServerError {
-    fn source(&self) -> Option<&(dyn Error + 'static)> {
-        Some(self.error.as_deref()?)
-    }
 }
 
 debug_as_sentence!(ServerError);

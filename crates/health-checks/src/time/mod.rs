@@ -2,16 +2,15 @@
 
 mod sntp;
 
-use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::net::Ipv6Addr;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use health_core::integration::lock;
 use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
-use tokio::task::JoinSet;
 
 use self::sntp::{ClockSample, SntpError};
 use crate::clock;
@@ -59,7 +58,7 @@ const RESERVE: Duration = Duration::from_millis(100);
 #[must_use = "a check does nothing until it is registered"]
 pub struct NtpDriftCheck {
     /// The servers, or the problem with their list.
-    servers: Result<Vec<Arc<NtpServer>>, String>,
+    servers: Result<Vec<NtpServer>, String>,
     limits: StatusLimits,
 }
 
@@ -71,9 +70,7 @@ impl NtpDriftCheck {
         let parse = |(number, server): (usize, S)| {
             // The text is not shown, as it may be a URL with a password.
             let problem = || format!("server {number} is invalid; expected `host` or `host:port`");
-            NtpServer::parse(server.as_ref())
-                .map(Arc::new)
-                .ok_or_else(problem)
+            NtpServer::parse(server.as_ref()).ok_or_else(problem)
         };
         Self {
             servers: (1..).zip(servers).map(parse).collect(),
@@ -181,14 +178,9 @@ impl Check for NtpDriftCheck {
             Err(problem) => return Outcome::unhealthy(problem.clone()),
         };
         let deadline = clock::shortly_before(clock::instant(), cx.deadline(), RESERVE);
-        let mut requests = JoinSet::new();
-        for (index, server) in servers.iter().enumerate() {
-            let server = Arc::clone(server);
-            requests.spawn(async move { (index, server.query(deadline).await) });
-        }
-        let results: BTreeMap<_, _> = requests.join_all().await.into_iter().collect();
+        let results = join_all(servers.iter().map(|server| server.query(deadline))).await;
         let names = servers.iter().map(|server| server.name.as_str());
-        self.outcome(names.zip(results.into_values()).collect())
+        self.outcome(names.zip(results).collect())
     }
 
     fn validate(&self) -> Result<(), String> {
