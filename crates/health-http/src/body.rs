@@ -13,9 +13,7 @@ use crate::events::EventStream;
 ///
 /// It implements [`http_body::Body`], and holds either a complete document or the stream of `/health/events`.
 #[derive(Debug)]
-pub struct Body {
-    kind: Kind,
-}
+pub struct Body(Kind);
 
 #[derive(Debug)]
 enum Kind {
@@ -32,9 +30,7 @@ impl Default for Body {
 
 impl Body {
     pub(crate) fn events(stream: EventStream) -> Self {
-        Self {
-            kind: Kind::Events(Box::new(stream)),
-        }
+        Self(Kind::Events(Box::new(stream)))
     }
 
     /// Ends a stream of events when the future completes. Has no effect on other bodies.
@@ -43,7 +39,7 @@ impl Body {
     where
         F: Future<Output = ()> + Send + Sync + 'static,
     {
-        if let Kind::Events(stream) = &mut self.kind {
+        if let Kind::Events(stream) = &mut self.0 {
             stream.end_when(end());
         }
     }
@@ -51,9 +47,7 @@ impl Body {
 
 impl<T: Into<Bytes>> From<T> for Body {
     fn from(bytes: T) -> Self {
-        Self {
-            kind: Kind::Full(bytes.into()),
-        }
+        Self(Kind::Full(bytes.into()))
     }
 }
 
@@ -65,7 +59,7 @@ impl http_body::Body for Body {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        match &mut self.get_mut().kind {
+        match &mut self.get_mut().0 {
             Kind::Full(bytes) if bytes.is_empty() => Poll::Ready(None),
             Kind::Full(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
             Kind::Events(stream) => stream
@@ -75,14 +69,14 @@ impl http_body::Body for Body {
     }
 
     fn is_end_stream(&self) -> bool {
-        match &self.kind {
+        match &self.0 {
             Kind::Full(bytes) => bytes.is_empty(),
             Kind::Events(_) => false,
         }
     }
 
     fn size_hint(&self) -> SizeHint {
-        match &self.kind {
+        match &self.0 {
             Kind::Full(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Kind::Events(_) => SizeHint::default(),
         }

@@ -6,12 +6,10 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use health_core::Health;
-use health_core::integration::{extension_sections, timeline};
 use http::header::{CONTENT_SECURITY_POLICY, REFERRER_POLICY};
 use http::{Response, StatusCode};
 
 use crate::body::Body;
-use crate::clock;
 use crate::response;
 
 const MARKUP: &str = include_str!("page/page.html");
@@ -48,13 +46,7 @@ pub(crate) fn state(health: &Health, query: &str) -> Response<Body> {
             "`after` is a time in milliseconds since 1970",
         );
     };
-    let view = data::View {
-        report: &health.report(),
-        now: clock::wall(),
-        timeline: &timeline(health),
-        sections: &extension_sections(health),
-    };
-    response::json(data::render(&view, after, |name| health.history(name)))
+    response::json(data::render(health, after))
 }
 
 #[cfg(test)]

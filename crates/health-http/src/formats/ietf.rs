@@ -13,7 +13,7 @@ use health_core::{CheckState, CheckStatus, NodeStatus};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::time::{Timestamp, nanos};
+use super::time::Timestamp;
 use super::{Definition, Subject, json};
 
 pub(super) const FORMAT: Definition = Definition {
@@ -60,8 +60,7 @@ impl<'a> Reading<'a> {
         let (observed_value, observed_unit) = if check.is_reporter() {
             (Value::from(check.status().as_str()), "text")
         } else {
-            let millis = check.latency().map(millis);
-            (millis.map_or(Value::Null, Value::from), "ms")
+            (Value::from(check.latency().map(millis)), "ms")
         };
         Self {
             component_id: check.name(),
@@ -75,12 +74,8 @@ impl<'a> Reading<'a> {
     }
 }
 
-#[allow(
-    clippy::cast_precision_loss,
-    reason = "exact for any latency below 104 days"
-)]
 fn millis(latency: Duration) -> f64 {
-    nanos(latency) as f64 / 1e6
+    latency.div_duration_f64(Duration::from_millis(1))
 }
 
 /// The types that the draft defines (section 4.2); a tag of that name chooses one.

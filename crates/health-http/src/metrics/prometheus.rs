@@ -1,6 +1,6 @@
 //! Converts the metrics for the `prometheus` crate, and serves them as text at `/metrics`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use health_core::Health;
 use health_core::extension::{Metric, MetricKind, MetricSample};
@@ -123,16 +123,13 @@ impl MetricsEndpoint {
     }
 
     fn text(&self) -> String {
-        let mut families: Vec<MetricFamily> = Vec::new();
+        let mut families = BTreeMap::new();
         for family in self.registries.iter().flat_map(Registry::gather) {
             // Prometheus rejects a scrape that has a family twice. The first one is kept.
-            if families.iter().all(|kept| kept.name() != family.name()) {
-                families.push(family);
-            }
+            families.entry(family.name().to_owned()).or_insert(family);
         }
-        families.sort_by(|a, b| a.name().cmp(b.name()));
         let mut text = String::new();
-        for family in families {
+        for family in families.into_values() {
             // The encoder panics on an untyped metric.
             if family.get_field_type() == MetricType::UNTYPED {
                 tracing::warn!(

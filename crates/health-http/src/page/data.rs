@@ -1,21 +1,17 @@
 //! The data of the page, as JSON. It may change with the page; programs read `/health`.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::time::SystemTime;
 
-use health_core::integration::millis;
-use health_core::{
-    CheckState, CheckStatus, Impact, NodeStatus, Probe, Report, Status,
-    extension::{Row, Section},
-    integration::{Change, Subject, Timeline},
-    model::{Cause, History, ReadinessOverride},
-};
+use health_core::extension::Row;
+use health_core::integration::{Change, Subject, extension_sections, millis, timeline};
+use health_core::model::{Cause, History, ReadinessOverride};
+use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Status};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use crate::clock;
 use crate::formats::json;
 use crate::formats::time::unix_millis;
 
@@ -23,14 +19,6 @@ use crate::formats::time::unix_millis;
 const RUNS: usize = 30;
 /// Changes are sent again for this long, in milliseconds, because an event can arrive after its time.
 const OVERLAP: u64 = 2_000;
-
-/// The sources of the data.
-pub(super) struct View<'a> {
-    pub(super) report: &'a Report,
-    pub(super) now: SystemTime,
-    pub(super) timeline: &'a Timeline,
-    pub(super) sections: &'a BTreeMap<String, Section>,
-}
 
 /// Times are milliseconds since 1970, unless the name says otherwise.
 #[derive(Serialize)]
@@ -87,20 +75,16 @@ struct SectionJson<'a> {
 }
 
 /// The data. If a time in milliseconds is given, only the checks that changed `after` it are included.
-pub(super) fn render(
-    view: &View<'_>,
-    after: Option<u64>,
-    history: impl Fn(&str) -> Option<History>,
-) -> Vec<u8> {
-    let report = view.report;
-    let now = unix_millis(view.now);
+pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
+    let (report, now) = (health.report(), unix_millis(clock::wall()));
+    let (timeline, sections) = (timeline(health), extension_sections(health));
     // If the clock was set back, nothing would seem new.
     let after = after.filter(|after| *after <= now);
     let checks = report
         .checks
         .iter()
         .filter(|check| after.is_none_or(|after| changed(check, after)))
-        .map(|check| PageCheckJson::new(check, history(check.name())))
+        .map(|check| PageCheckJson::new(check, health.history(check.name())))
         .collect();
     json(&StateJson {
         now,
@@ -109,19 +93,17 @@ pub(super) fn render(
         status: report.status,
         message: &report.message,
         readiness_override: report.readiness_override.as_ref(),
-        since: view.timeline.since.map(unix_millis),
+        since: timeline.since.map(unix_millis),
         start_time: unix_millis(report.start_time),
         score: report.score,
         registry: registry(&report.checks),
         checks,
-        transitions: view
-            .timeline
+        transitions: timeline
             .changes
             .iter()
             .map(|change| transition(change))
             .collect(),
-        sections: view
-            .sections
+        sections: sections
             .iter()
             .map(|(name, section)| SectionJson {
                 name,
