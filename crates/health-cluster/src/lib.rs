@@ -136,8 +136,6 @@ mod cluster;
 mod config;
 mod driver;
 mod extension;
-#[cfg(test)]
-mod golden;
 mod incidents;
 mod leader;
 #[cfg(any(feature = "peers", feature = "recovery"))]
@@ -149,6 +147,8 @@ mod shared;
 #[cfg(test)]
 mod simulation;
 mod store;
+#[cfg(test)]
+mod tests;
 
 pub use builder::{ClusterBuilder, JoinError};
 pub use cluster::Cluster;

@@ -238,7 +238,7 @@ mod tests {
             "number": 1, "id": "01-1", "unix_ms": 9, "member": "a", "who": "ann", "what": "step-down",
             "result": "done", "key_id": "ab", "previous": "cd", "mac": "ef",
         }]);
-        crate::golden::assert_readable::<Vec<Entry>>(&segment, &["/0"]);
+        crate::tests::golden::assert_readable::<Vec<Entry>>(&segment, &["/0"]);
     }
 
     fn log(length: usize) -> Segments {
