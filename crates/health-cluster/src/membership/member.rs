@@ -129,7 +129,7 @@ impl Rank {
 }
 
 /// The last known state of a member, as listed by [`Cluster::members`](crate::Cluster::members).
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 // Members of other releases may have fewer fields.
 #[serde(default)]
 #[non_exhaustive]
@@ -175,12 +175,6 @@ pub struct Member {
     pub(crate) jobs: JobStates,
 }
 
-impl Default for Member {
-    fn default() -> Self {
-        Self::missing(String::new())
-    }
-}
-
 impl Member {
     /// The node of `health` at this moment.
     pub(crate) fn new(health: &Health, id: MemberId) -> Self {
@@ -217,21 +211,7 @@ impl Member {
     pub(crate) fn missing(id: String) -> Self {
         Self {
             id,
-            incarnation: String::new(),
-            status: CheckStatus::Unknown,
-            ready: false,
-            maintenance: None,
-            failing: Vec::new(),
-            critical: Vec::new(),
-            version: String::new(),
-            address: None,
-            lag: None,
-            height: None,
-            phase: None,
-            has_failed: false,
-            seen: None,
-            config: BTreeMap::new(),
-            jobs: JobStates::new(),
+            ..Self::default()
         }
     }
 
