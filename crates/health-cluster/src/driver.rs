@@ -40,7 +40,7 @@ impl Driver {
     pub(crate) async fn run(self) {
         let shared = &*self.shared;
         let budgets = Budgets::new(shared);
-        let _cleanup = Cleanup(shared);
+        scopeguard::defer!(detach(shared));
         let candidate = Candidate::new(shared, self.reporter);
         let others = async {
             tokio::join!(
@@ -74,16 +74,12 @@ async fn withdraw_heartbeat(shared: &Shared) {
 }
 
 /// Detaches the member from its node when the task ends, even by a panic.
-struct Cleanup<'a>(&'a Shared);
-
-impl Drop for Cleanup<'_> {
-    fn drop(&mut self) {
-        self.0.lock().leader = None;
-        if let Some(health) = self.0.health.upgrade() {
-            health.detach(NAME);
-            #[cfg(feature = "admin")]
-            health.detach(crate::admin::commands::NAME);
-        }
+fn detach(shared: &Shared) {
+    shared.lock().leader = None;
+    if let Some(health) = shared.health.upgrade() {
+        health.detach(NAME);
+        #[cfg(feature = "admin")]
+        health.detach(crate::admin::commands::NAME);
     }
 }
 

@@ -24,21 +24,12 @@ const POLL_INTERVALS: u32 = 10;
 /// The setting of a member is removed when the member has been gone for this long, unless it has a later end.
 const EXPIRY: Duration = Duration::from_secs(60 * 60);
 
-/// Removes the check [`JOIN_CHECK`] when it is dropped.
-struct Joining<'a>(&'a Health);
-
-impl Drop for Joining<'_> {
-    fn drop(&mut self) {
-        let _ = self.0.unregister(JOIN_CHECK);
-    }
-}
-
 /// Applies the stored maintenance to a node that joins. The node is not ready until that is done, or the store has
 /// failed for some intervals.
 pub(crate) async fn restore(shared: &Shared, health: &Health) -> Result<(), Error> {
     let _reporter =
         health.register_reporter(forbid_restart(ReporterSpec::new(JOIN_CHECK).critical()))?;
-    let _joining = Joining(health);
+    scopeguard::defer!(drop(health.unregister(JOIN_CHECK)));
     let interval = shared.timings.interval;
     let limit = shared.timings.lease.min(interval * JOIN_INTERVALS);
     let attempts = async {

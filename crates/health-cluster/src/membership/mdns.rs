@@ -67,11 +67,12 @@ impl Mdns {
         let instance = format!("{:016x}", getrandom::u64()?);
         let host = format!("{instance}.local.");
         let info = ServiceInfo::new(&domain, &instance, &host, (), 0, &[(ID, &*id)][..])?;
-        let daemon = DaemonGuard(ServiceDaemon::new()?);
-        daemon.0.register(info.enable_addr_auto())?;
+        // The shutdown withdraws the announcement, and ends the thread.
+        let daemon = scopeguard::guard(ServiceDaemon::new()?, |daemon| drop(daemon.shutdown()));
+        daemon.register(info.enable_addr_auto())?;
         let (sender, instances) = watch::channel(Instances::new());
         health.spawn(async move {
-            if let Ok(events) = daemon.0.browse(&domain) {
+            if let Ok(events) = daemon.browse(&domain) {
                 tokio::select! {
                     () = sender.closed() => {}
                     () = collect(events, &sender) => {}
@@ -104,14 +105,5 @@ async fn collect(events: Receiver<ServiceEvent>, instances: &watch::Sender<Insta
             ServiceEvent::ServiceRemoved(_, name) => drop(instances.remove(&name)),
             _ => {}
         });
-    }
-}
-
-/// Withdraws the announcement and ends the thread when it is dropped.
-struct DaemonGuard(ServiceDaemon);
-
-impl Drop for DaemonGuard {
-    fn drop(&mut self) {
-        let _ = self.0.shutdown();
     }
 }
