@@ -303,14 +303,13 @@ impl ClusterBuilder {
             clock,
             leadership: terms.leadership(),
             wake_election: Notify::new(),
-            wake_heartbeats: Arc::default(),
+            wake_heartbeats: Notify::new(),
             jobs: Mutex::default(),
         };
         let shared = Arc::new(Shared {
             health: WeakHealth::new(&health),
             #[cfg(feature = "admin")]
             admin: Admin::new(&self.audit_keys),
-            redaction: redaction(&health),
             state: Mutex::new(State::new(context.me.clone(), timings)),
             me: context.me.clone(),
             timings,
@@ -321,7 +320,6 @@ impl ClusterBuilder {
             store: context.store.clone(),
             clock: Arc::clone(&context.clock),
             leadership: terms.leadership(),
-            wake_heartbeats: Arc::clone(&context.wake_heartbeats),
             context: Arc::new(context),
             #[cfg(feature = "config")]
             wake_config: Notify::new(),

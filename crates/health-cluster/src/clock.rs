@@ -94,9 +94,7 @@ pub(crate) fn wall() -> SystemTime {
 }
 
 fn unix_time() -> Duration {
-    wall()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default()
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }
 
 /// Formats a time from the store.

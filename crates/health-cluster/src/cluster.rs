@@ -105,7 +105,7 @@ impl Cluster {
             return Err(JobError::Duplicate(job.name));
         }
         jobs.insert(name.clone(), OwnJob::new(job.timeout, job.period.is_some()));
-        self.shared.wake_heartbeats.notify_one();
+        self.shared.context.wake_heartbeats.notify_one();
         Ok(supervisor::run(Arc::clone(&self.shared.context), job))
     }
 

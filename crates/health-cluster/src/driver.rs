@@ -105,7 +105,7 @@ async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscri
             } => shared.context.wake_election.notify_one(),
             _ => budgets.arm(),
         }
-        shared.wake_heartbeats.notify_one();
+        shared.context.wake_heartbeats.notify_one();
     }
 }
 
@@ -125,7 +125,7 @@ async fn exchange_with_store(shared: &Shared, budgets: &Budgets<'_>, mut heartbe
         }
         incidents::observe(shared);
         sleep(interval / 4).await;
-        let _ = timeout(interval * 3 / 4, shared.wake_heartbeats.notified()).await;
+        let _ = timeout(interval * 3 / 4, shared.context.wake_heartbeats.notified()).await;
     }
 }
 

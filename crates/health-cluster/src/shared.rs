@@ -6,11 +6,9 @@ use std::time::Duration;
 
 use futures_util::future::AbortHandle;
 use health_core::Status;
-use health_core::integration::{
-    Redaction, RequestStats, WeakHealth, error_chain, extension_state, lock,
-};
+use health_core::integration::{RequestStats, WeakHealth, error_chain, extension_state, lock};
 use serde::Serialize;
-use tokio::sync::{Notify, broadcast};
+use tokio::sync::broadcast;
 
 use crate::clock::{self, Clock};
 #[cfg(feature = "config")]
@@ -55,7 +53,6 @@ pub struct ClusterState {
 /// A member with all its features.
 pub(crate) struct Shared {
     pub(crate) health: WeakHealth,
-    pub(crate) redaction: Redaction,
     pub(crate) me: MemberId,
     pub(crate) timings: Timings,
     /// The configured number of members.
@@ -73,9 +70,8 @@ pub(crate) struct Shared {
     pub(crate) leadership: Leadership,
     /// The part of this member that the election and the jobs see.
     pub(crate) context: Arc<Context>,
-    pub(crate) wake_heartbeats: Arc<Notify>,
     #[cfg(feature = "config")]
-    pub(crate) wake_config: Notify,
+    pub(crate) wake_config: tokio::sync::Notify,
     /// The latest known state of each document. Do not access it while `state` is locked.
     #[cfg(feature = "config")]
     pub(crate) documents: tokio::sync::watch::Sender<BTreeMap<String, Arc<Document>>>,
@@ -274,7 +270,7 @@ impl Shared {
     /// Records an action in the audit log. Never blocks or fails.
     #[cfg(any(feature = "admin", feature = "config", feature = "recovery"))]
     pub(crate) fn audit(&self, who: &str, what: &str, result: &str) {
-        let [who, what, result] = [who, what, result].map(|text| self.redaction.line(text));
+        let [who, what, result] = [who, what, result].map(|text| self.context.redaction.line(text));
         tracing::info!(target: "health::audit", who, what, result, "audit");
         #[cfg(feature = "admin")]
         self.admin

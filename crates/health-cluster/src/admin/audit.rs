@@ -41,7 +41,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         shared.admin.wake_audit.notified().await;
         if let Err(error) = flush(&shared).await {
             if !std::mem::replace(&mut is_failing, true) {
-                let error = shared.redaction.line(&error.to_string());
+                let error = shared.context.redaction.line(&error.to_string());
                 tracing::warn!(error, "cannot write the audit log; retrying");
             }
             sleep(shared.timings.interval).await;

@@ -84,8 +84,10 @@ async fn members(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
 
 async fn maintenance(shared: Arc<Shared>, request: MaintenanceRequest) -> Result<Value, String> {
     let name = request.member.as_deref().unwrap_or(&shared.me.name);
-    let reason = request.reason();
-    let reason = reason.map(|text| shared.redaction.line(text).chars().take(256).collect());
+    let reason = request.reason().map(|text| {
+        let line = shared.context.redaction.line(text);
+        line.chars().take(256).collect()
+    });
     if request.force && name == shared.me.name {
         let version = reconciler::force(&shared, reason, request.for_ms);
         if shared.lock().store_failure.is_none() {

@@ -129,7 +129,7 @@ pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
     let notices = &mut shared.lock().notices;
     if desired.revision.max(announced) > notices.revision {
         notices.revision = desired.revision.max(announced);
-        shared.wake_heartbeats.notify_one();
+        shared.context.wake_heartbeats.notify_one();
     }
 }
 
@@ -157,7 +157,7 @@ fn set_maintenance(shared: &Shared, applied: &mut Applied, setting: Maintenance)
     }
     // The heartbeats confirm the setting only after it has taken effect.
     shared.lock().notices.maintenance = setting.version;
-    shared.wake_heartbeats.notify_one();
+    shared.context.wake_heartbeats.notify_one();
     applied.expiry = for_ms.map(|ms| shared.clock.now() + Duration::from_millis(ms));
     applied.maintenance = setting;
 }

@@ -65,7 +65,7 @@ where
 {
     let shared = Arc::clone(shared);
     Command::new(name, role, move |operator, arguments| {
-        let redaction = shared.redaction.clone();
+        let redaction = shared.context.redaction.clone();
         run(Arc::clone(&shared), operator, arguments)
             .map_err(move |reason| CommandError::new(redaction.line(&reason)))
     })

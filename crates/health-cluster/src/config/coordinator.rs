@@ -27,7 +27,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             };
             let coordinator = coordinators.entry(name.clone()).or_default();
             if let Err(error) = coordinator.step(records, revisions).await {
-                let error = shared.redaction.line(&error.to_string());
+                let error = shared.context.redaction.line(&error.to_string());
                 tracing::debug!(
                     document = name,
                     error,
@@ -140,7 +140,7 @@ impl Coordinator {
         }
         if self.vote.is_some() {
             // Collects the votes sooner.
-            shared.wake_heartbeats.notify_one();
+            shared.context.wake_heartbeats.notify_one();
         }
         let vote_started = self.vote.as_ref().map(|(_, since)| *since);
         let evidence = Evidence {

@@ -43,7 +43,7 @@ impl DocumentRecords<'_> {
         let mut state = self.shared.lock();
         change(state.config.entry(self.name.to_owned()).or_default());
         drop(state);
-        self.shared.wake_heartbeats.notify_one();
+        self.shared.context.wake_heartbeats.notify_one();
     }
 
     /// Reads the record. If the store has lost the latest state, this member restores it from its cache.

@@ -160,7 +160,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
                     None => Status::Unhealthy,
                 };
                 // The reason may quote the document, so only the log has it.
-                let error = self.shared.redaction.line(&reason);
+                let error = self.shared.context.redaction.line(&reason);
                 let (context, document) = (&self.shared.context, &self.name);
                 if !is_retry && context.check_is(&check_name(document), Some(status).into()) {
                     tracing::warn!(document, version, error, "cannot accept the active version");
@@ -182,7 +182,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             result => result.unwrap_or_else(Err),
         };
         let refusal = value.as_ref().err().map(|reason| {
-            let reason = self.shared.redaction.line(reason);
+            let reason = self.shared.context.redaction.line(reason);
             reason.chars().take(MAX_REFUSAL).collect()
         });
         self.prepared = text.map(str::to_owned).zip(value.ok());

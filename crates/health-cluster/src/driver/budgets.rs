@@ -128,13 +128,13 @@ impl<'a> Budgets<'a> {
                     let _ = health.run_now(name).now_or_never();
                 }
             } else if !me.fails(name) || now < *tracked.published.get_or_insert(now) + grace {
-                self.shared.wake_heartbeats.notify_one();
+                self.shared.context.wake_heartbeats.notify_one();
             } else if tracked.needs_new_result(&check, decision) {
                 let _ = health.run_now(name).now_or_never();
             } else if decision.is_none() && check.kept_ready().is_some() && is_summary {
                 // A summary may lack the latest failures.
                 self.needs_read.store(true, Ordering::Relaxed);
-                self.shared.wake_heartbeats.notify_one();
+                self.shared.context.wake_heartbeats.notify_one();
             } else {
                 self.set(&health, &check, decision);
             }

@@ -113,7 +113,7 @@ impl Callbacks for Candidate<'_> {
                 (before.epoch, before.summary) == (lease_record.epoch, lease_record.summary)
             });
             if lease_record.summary.is_some() && !is_known && shared.leadership.epoch().is_none() {
-                shared.wake_heartbeats.notify_one();
+                shared.context.wake_heartbeats.notify_one();
             }
         }
         state.leader = leader.map(|(lease_record, expiry)| (lease_record.clone(), expiry));

@@ -29,7 +29,7 @@ pub(crate) struct Context {
     pub(crate) store: StoreClient,
     pub(crate) leadership: Leadership,
     pub(crate) wake_election: Notify,
-    pub(crate) wake_heartbeats: Arc<Notify>,
+    pub(crate) wake_heartbeats: Notify,
     pub(crate) jobs: Mutex<BTreeMap<String, OwnJob>>,
 }
 

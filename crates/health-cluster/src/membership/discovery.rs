@@ -82,7 +82,7 @@ async fn run(shared: &Shared, discovery: impl Discovery) {
             }
             Err(_) if was_failing => {}
             Err(error) => {
-                let error = shared.redaction.line(&error_chain(&*error));
+                let error = shared.context.redaction.line(&error_chain(&*error));
                 tracing::warn!(error, "cannot look up the expected members");
                 was_failing = true;
             }
