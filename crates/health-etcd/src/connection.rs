@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use etcd_client::{Client, ConnectOptions, Error};
+use etcd_client::{Client, ConnectOptions, Error, GetOptions, GetResponse};
 use health_checks::InvalidSettings;
 use health_core::integration::lock;
 use tokio::sync::OnceCell;
@@ -162,6 +162,13 @@ impl ConnectionSource {
             source: Source::Owned(Box::new(members)),
             hedge: Hedge::default(),
         })
+    }
+
+    /// Reads `key`, as a [`call`](Self::call).
+    pub(crate) async fn get(&self, key: &str, options: &GetOptions) -> Result<GetResponse, Error> {
+        let options = || Some(options.clone());
+        self.call(|client| async move { client.kv_client().get(key, options()).await })
+            .await
     }
 
     /// Sends `request` until a member responds. It may run several times, also concurrently. The

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use async_trait::async_trait;
-use etcd_client::{LeaseGrantOptions, PutOptions};
+use etcd_client::{GetOptions, LeaseGrantOptions, PutOptions};
 use health_checks::InvalidSettings;
 use health_checks::distributed::KeyValue;
 use health_core::BoxError;
@@ -93,10 +93,8 @@ impl KeyValue for EtcdKeyValue {
     }
 
     async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError> {
-        let get = self
-            .source
-            .call(|client| async move { client.kv_client().get(key, None).await });
-        let found = get.await.map_err(adapter_error)?;
+        let found = self.source.get(key, &GetOptions::new()).await;
+        let found = found.map_err(adapter_error)?;
         Ok(found.kvs().first().map(|found| found.value().to_vec()))
     }
 

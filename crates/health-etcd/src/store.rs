@@ -95,14 +95,7 @@ impl EtcdStore {
     /// The record of `key`. With `GetOptions::with_prefix`: all records whose keys begin with it.
     async fn read(&self, key: &str, options: GetOptions) -> Result<Records, StoreError> {
         let key = format!("{}{key}", self.prefix);
-        let (key, options) = (&key, &options);
-        let read = self.source.call(|client| async move {
-            client
-                .kv_client()
-                .get(key.as_str(), Some(options.clone()))
-                .await
-        });
-        let mut answer = with_timeout(read).await?;
+        let mut answer = with_timeout(self.source.get(&key, &options)).await?;
         if let Some(header) = answer.header() {
             self.check_compaction(header.revision()).await;
         }
@@ -129,13 +122,8 @@ impl EtcdStore {
             return;
         }
         let old = (revision - MAX_HISTORY_REVISIONS).max(1);
-        let read = self.source.call(|client| async move {
-            let options = GetOptions::new().with_revision(old);
-            client
-                .kv_client()
-                .get(self.prefix.as_str(), Some(options))
-                .await
-        });
+        let options = GetOptions::new().with_revision(old);
+        let read = self.source.get(&self.prefix, &options);
         if let Ok(Ok(_)) = timeout(COMPACTION_CHECK_TIMEOUT, read).await {
             tracing::warn!(
                 "etcd has not compacted its last {} revisions, and refuses all writes once its quota is full; \
