@@ -52,19 +52,17 @@ where
         let sample = SampleGuard {
             recorder: self.recorder.clone(),
             started: self.recorder.now(),
-            is_ok: true,
-            is_probe: false,
+            is_ok: Some(true),
         };
         let response = self.inner.call(request);
         Box::pin(async move {
             let mut sample = sample;
             let response = response.await;
-            sample.is_ok = response
-                .as_ref()
-                .is_ok_and(|response| !response.status().is_server_error());
-            sample.is_probe = response
-                .as_ref()
-                .is_ok_and(|response| response.extensions().get::<HealthResponse>().is_some());
+            sample.is_ok = match &response {
+                Ok(response) if response.extensions().get::<HealthResponse>().is_some() => None,
+                Ok(response) => Some(!response.status().is_server_error()),
+                Err(_) => Some(false),
+            };
             drop(sample);
             response
         })
@@ -75,17 +73,16 @@ where
 struct SampleGuard {
     recorder: RateRecorder,
     started: Duration,
-    is_ok: bool,
-    is_probe: bool,
+    /// `None` for a probe, which is not recorded.
+    is_ok: Option<bool>,
 }
 
 impl Drop for SampleGuard {
     fn drop(&mut self) {
-        if self.is_probe {
-            return;
+        if let Some(is_ok) = self.is_ok {
+            let latency = self.recorder.now().saturating_sub(self.started);
+            self.recorder
+                .record(is_ok && !std::thread::panicking(), latency);
         }
-        let latency = self.recorder.now().saturating_sub(self.started);
-        self.recorder
-            .record(self.is_ok && !std::thread::panicking(), latency);
     }
 }

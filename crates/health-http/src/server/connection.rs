@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::io;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
@@ -51,7 +50,8 @@ pub(crate) struct ServerCounts {
 pub(crate) struct Shared {
     pub(crate) limits: Limits,
     counts: Mutex<ServerCounts>,
-    open: AtomicUsize,
+    /// Each open connection holds a clone, until its task ends.
+    open: Arc<()>,
     is_closing: watch::Sender<bool>,
 }
 
@@ -60,7 +60,7 @@ impl Shared {
         Arc::new(Self {
             limits,
             counts: Mutex::default(),
-            open: AtomicUsize::new(0),
+            open: Arc::default(),
             is_closing: watch::Sender::new(false),
         })
     }
@@ -74,7 +74,7 @@ impl Shared {
     }
 
     pub(crate) fn open_connections(&self) -> usize {
-        self.open.load(Ordering::Relaxed)
+        Arc::strong_count(&self.open) - 1
     }
 
     /// From now on each response ends its connection.
@@ -163,7 +163,7 @@ impl Connection {
     ) where
         S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible>,
     {
-        let _open = OpenGuard::new(&self.shared.open);
+        let _open = Arc::clone(&self.shared.open);
         let connection = &*self;
         let respond = |request| {
             connection.enter(ConnectionPhase::Service);
@@ -195,22 +195,6 @@ impl Connection {
                 () = sleep_until(expiry) => {}
             }
         }
-    }
-}
-
-/// Counts a connection as open until its task ends, even by a panic.
-struct OpenGuard<'a>(&'a AtomicUsize);
-
-impl<'a> OpenGuard<'a> {
-    fn new(open: &'a AtomicUsize) -> Self {
-        open.fetch_add(1, Ordering::Relaxed);
-        Self(open)
-    }
-}
-
-impl Drop for OpenGuard<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
