@@ -15,9 +15,8 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use xshell::{Shell, cmd};
 
-use crate::clock::{self, Stopwatch};
 use crate::debian::{self, Need};
-use crate::{fuzz, tidy, workspace};
+use crate::{clock, fuzz, tidy, workspace};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -72,13 +71,13 @@ fn select(names: &[String]) -> Vec<&'static Step> {
 /// Runs the steps, and prints how long each took.
 pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
     let steps = select(&options.steps);
-    let watch = Stopwatch::start();
+    let start = clock::now();
     if steps.len() == STEPS.len() {
         run_all(sh)?;
     } else {
         steps.iter().try_for_each(|step| run_step(sh, step))?;
     }
-    let time = clock::display(watch.elapsed());
+    let time = clock::display(start.elapsed());
     println!("\n== {} steps ok after {time}", steps.len());
     if steps.iter().any(|step| step.name == "test") && !api_server::is_available(sh) {
         println!("{}", api_server::NOT_RUN);
@@ -116,10 +115,10 @@ fn run_all(sh: &Shell) -> Result<()> {
 fn run_step(sh: &Shell, step: &Step) -> Result<()> {
     let name = step.name;
     println!("\n== {name}");
-    let watch = Stopwatch::start();
+    let start = clock::now();
     let result = debian::ensure(sh, step.needs).and_then(|()| (step.run)(sh));
     let word = if result.is_ok() { "ok" } else { "failed" };
-    let time = clock::display(watch.elapsed());
+    let time = clock::display(start.elapsed());
     println!("-- {name}: {word} after {time}");
     result.map_err(|error| {
         anyhow!("step `{name}`: {error:#}\nrun only this step: cargo xtask ci {name}")

@@ -8,28 +8,16 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-/// A running stopwatch.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Stopwatch(Instant);
-
-impl Stopwatch {
-    /// Starts one.
-    pub(crate) fn start() -> Self {
-        Self(Instant::now())
-    }
-
-    /// The time since it was started.
-    pub(crate) fn elapsed(self) -> Duration {
-        self.0.elapsed()
-    }
+pub(crate) fn now() -> Instant {
+    Instant::now()
 }
 
 /// Repeats `attempt` until it succeeds. After `timeout`, returns its last error.
 pub(crate) fn retry<T>(timeout: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
-    let watch = Stopwatch::start();
+    let start = now();
     loop {
         let result = attempt();
-        if result.is_ok() || watch.elapsed() > timeout {
+        if result.is_ok() || start.elapsed() > timeout {
             return result.with_context(|| format!("after {}", display(timeout)));
         }
         std::thread::sleep(Duration::from_millis(250));

@@ -16,7 +16,7 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use xshell::{Shell, cmd};
 
-use crate::clock::{self, Stopwatch};
+use crate::clock;
 use crate::{debian, workspace};
 use scenarios::SCENARIOS;
 
@@ -71,9 +71,9 @@ fn run_inside(sh: &Shell, target: &Path, names: &[String]) -> Result<()> {
             continue;
         }
         println!("\n== {name}");
-        let watch = Stopwatch::start();
+        let start = clock::now();
         let result = scenario(sh);
-        let time = clock::display(watch.elapsed());
+        let time = clock::display(start.elapsed());
         if let Err(error) = result {
             println!("-- {name}: failed after {time}: {error:#}");
             failed.push(name);

@@ -12,9 +12,8 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 use xshell::{Shell, cmd};
 
-use crate::clock::{self, Stopwatch};
-use crate::debian;
 use crate::workspace::{self, Package};
+use crate::{clock, debian};
 use toolchain::Toolchain;
 
 /// Each has an entry in `release/no-c.toml`.
@@ -54,14 +53,14 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
     for step in select(&options.steps) {
         let name = format!("{step:?}").to_lowercase();
         println!("\n== {name}");
-        let watch = Stopwatch::start();
+        let start = clock::now();
         match step {
             Step::Package => package(sh, home, &crates),
             Step::Oldest => versions::check_oldest(sh, home, &crates),
             Step::Newest => versions::check_newest(sh, home, &crates),
             Step::Targets => check_targets(sh, home, &crates),
         }?;
-        println!("-- {name}: ok after {}", clock::display(watch.elapsed()));
+        println!("-- {name}: ok after {}", clock::display(start.elapsed()));
     }
     Ok(())
 }

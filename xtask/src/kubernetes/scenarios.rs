@@ -11,7 +11,7 @@ use xshell::{Shell, cmd};
 use super::app::{App, eventually};
 use super::postgres::{Postgres, URL, WRONG_URL};
 use super::{epochs, load};
-use crate::clock::{self, Stopwatch};
+use crate::clock;
 use crate::http::Client;
 
 type Scenario = fn(&Shell) -> Result<()>;
@@ -114,8 +114,8 @@ fn database_outage(sh: &Shell) -> Result<()> {
 
 /// The successive endpoints of the Service in the next 45 s, which outlast the thresholds of checks and probes.
 fn watch_endpoints(app: &App<'_>) -> Result<Vec<Vec<String>>> {
-    let (watch, mut seen) = (Stopwatch::start(), Vec::new());
-    while watch.elapsed() < Duration::from_secs(45) {
+    let (start, mut seen) = (clock::now(), Vec::new());
+    while start.elapsed() < Duration::from_secs(45) {
         seen.push(app.endpoints()?);
         sleep(Duration::from_millis(500));
     }
@@ -172,7 +172,7 @@ fn leader(sh: &Shell) -> Result<()> {
     let faults = ["deleted", "killed", "killed and deleted"];
     for fault in faults.repeat(2) {
         let (epoch, pod) = await_leader(0)?;
-        let watch = Stopwatch::start();
+        let start = clock::now();
         if fault.contains("killed") {
             app.signal(&pod, "SIGKILL")?;
         }
@@ -180,7 +180,7 @@ fn leader(sh: &Shell) -> Result<()> {
             app.kubectl(&format!("delete pod {pod} --wait=false"))?;
         }
         let (epoch, next) = await_leader(epoch)?;
-        let time = clock::display(watch.elapsed());
+        let time = clock::display(start.elapsed());
         println!("{pod} {fault}: {next} leads after {time}, in epoch {epoch}");
         app.settle()?;
     }
