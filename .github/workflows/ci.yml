@@ -37,6 +37,18 @@ jobs:
       - if: github.event_name == 'schedule'
         run: cargo xtask soak
 
+  features:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup component add clippy
+      - run: cargo xtask release-check features
+
   # The default members, whose tests need only a Rust toolchain.
   test:
     if: github.event_name != 'schedule'

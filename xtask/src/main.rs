@@ -44,7 +44,7 @@ enum Task {
     Soak,
     /// Test the engine with random schedules, or repeat one
     Simulate(simulate::Options),
-    /// Check packages, minimum versions, older Rust and other targets; publishes nothing
+    /// Check packages, minimum versions, older Rust, each feature and other targets; publishes nothing
     ReleaseCheck(release::Options),
 }
 

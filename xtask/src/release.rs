@@ -13,7 +13,7 @@ use clap::{Args, ValueEnum};
 use xshell::{Shell, cmd};
 
 use crate::workspace::{self, Package};
-use crate::{clock, debian};
+use crate::{clock, debian, tools};
 use toolchain::Toolchain;
 
 /// Each has an entry in `release/no-c.toml`.
@@ -35,6 +35,8 @@ enum Step {
     Oldest,
     /// A new project on the oldest Rust compiles with the dependencies that Cargo selects today
     Newest,
+    /// Each crate has no warning without its features, and with each of them alone
+    Features,
     /// The crates and the default tests compile for macOS and Windows
     Targets,
 }
@@ -58,6 +60,7 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
             Step::Package => package(sh, home, &crates),
             Step::Oldest => versions::check_oldest(sh, home, &crates),
             Step::Newest => versions::check_newest(sh, home, &crates),
+            Step::Features => check_features(sh),
             Step::Targets => check_targets(sh, home, &crates),
         }?;
         println!("-- {name}: ok after {}", clock::display(start.elapsed()));
@@ -67,7 +70,7 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
 
 /// The requested steps and their prerequisites, in order. Without a request, all steps.
 fn select(requested: &[Step]) -> Vec<Step> {
-    let needs_packages = requested.iter().any(|step| *step != Step::Targets);
+    let needs_packages = requested.contains(&Step::Oldest) || requested.contains(&Step::Newest);
     let mut steps = Step::value_variants().to_vec();
     steps.retain(|step| {
         requested.is_empty() || requested.contains(step) || *step == Step::Package && needs_packages
@@ -95,6 +98,17 @@ fn package(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
     Ok(())
 }
 
+/// Leaves out the tests, whose dependencies enable further features.
+fn check_features(sh: &Shell) -> Result<()> {
+    let hack = tools::HACK.ensure(sh)?;
+    cmd!(sh, "{hack} hack clippy --workspace --ignore-private")
+        .args(["--each-feature", "--exclude-all-features"])
+        // Its default feature selects the version of `k8s-openapi`, which does not build without one.
+        .args(["--exclude", "health-kubernetes", "--", "-Dwarnings"])
+        .run()?;
+    Ok(cmd!(sh, "cargo clippy -p health-kubernetes -- -Dwarnings").run()?)
+}
+
 fn check_targets(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
     let toolchain = Toolchain::ensure(sh, home, RUST_FOR_TARGETS, &TARGETS)?;
     let check = || {
@@ -117,13 +131,13 @@ fn package_flags(crates: &[Package]) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 mod tests {
-    use super::Step::{Newest, Oldest, Package, Targets};
+    use super::Step::{Features, Newest, Oldest, Package, Targets};
     use super::select;
 
     #[test]
     fn no_step_checks_stale_packages() {
-        assert_eq!(select(&[]), [Package, Oldest, Newest, Targets]);
+        assert_eq!(select(&[]), [Package, Oldest, Newest, Features, Targets]);
         assert_eq!(select(&[Targets, Oldest]), [Package, Oldest, Targets]);
-        assert_eq!(select(&[Targets]), [Targets]);
+        assert_eq!(select(&[Targets, Features]), [Features, Targets]);
     }
 }

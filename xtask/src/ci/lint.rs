@@ -21,17 +21,16 @@ pub(super) fn clippy(sh: &Shell) -> Result<()> {
     Ok(clippy.args(NO_WARNING).run()?)
 }
 
-/// Checks the published crates with no feature, and with each feature alone; `clippy` has all features.
-/// Not their tests, whose dependencies enable further features.
+/// Checks the crates that have the most features without any of them; `clippy` has all features.
+/// `cargo xtask release-check features` checks each feature alone, which takes as long as the tests.
 pub(super) fn features(sh: &Shell) -> Result<()> {
-    let hack = tools::HACK.ensure(sh)?;
-    cmd!(sh, "{hack} hack clippy --workspace --ignore-private")
-        .args(["--each-feature", "--exclude-all-features"])
-        // Its default feature selects the version of `k8s-openapi`, which does not build without one.
-        .args(["--exclude", "health-kubernetes"])
-        .args(NO_WARNING)
-        .run()?;
-    cmd!(sh, "cargo clippy -p health-kubernetes {NO_WARNING...}").run()?;
+    let crates = ["checks", "cluster", "http", "lag", "shutdown"];
+    let packages = crates.map(|name| format!("--package=health-{name}"));
+    cmd!(
+        sh,
+        "cargo clippy --no-default-features {packages...} {NO_WARNING...}"
+    )
+    .run()?;
     // The examples that have features, as `cargo run` builds them.
     let packages = ["-p", "health-examples", "-p", "health-example-cluster"];
     Ok(cmd!(sh, "cargo clippy --examples {packages...} {NO_WARNING...}").run()?)
