@@ -54,13 +54,13 @@ const STEPS: &[Step] = &[
     step("docs", debian::BUILD, lint::docs),
     step("fuzz", &[], fuzz::check),
     step("services", debian::PEERS, services::run),
+    step("readme", &[], readme::run),
     step("test", debian::BUILD, test::test),
     step("examples", debian::BUILD, smoke::run),
-    step("readme", &[], readme::run),
 ];
 
 /// The steps that run beside the later ones, with the CPU time that those leave.
-const BACKGROUND: [&str; 4] = ["features", "docs", "fuzz", "services"];
+const BACKGROUND: [&str; 5] = ["features", "docs", "fuzz", "services", "readme"];
 
 /// The steps with these names, in the order of CI. Without names, all steps.
 fn select(names: &[String]) -> Vec<&'static Step> {

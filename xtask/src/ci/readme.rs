@@ -43,8 +43,8 @@ pub(super) fn run(sh: &Shell) -> Result<()> {
     let folder = sh.create_temp_dir()?;
     let (root, folder) = (sh.current_dir(), folder.path());
     cmd!(sh, "ln -s {root} {folder}/{CHECKOUT}").run()?;
-    // A separate folder, because the background steps lock that of the workspace.
-    let target = workspace::target(sh)?.join("readme");
+    // Reuses the dependencies that the workspace has built with the same features.
+    let target = workspace::target(sh)?;
     let mut tested = String::new();
     for documents in GROUPS {
         let projects = create_workspace(sh, folder, documents)?;

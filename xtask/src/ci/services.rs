@@ -78,7 +78,7 @@ pub(super) fn run(sh: &Shell) -> Result<()> {
     }
     // The tested versions, so that a new release of a dependency cannot break CI.
     sh.copy_file("Cargo.lock", SERVICE)?;
-    let builds = workspace.target.join("service");
+    let builds = workspace.target;
     Ok(cmd!(
         sh,
         "cargo test --manifest-path {SERVICE}/Cargo.toml --target-dir {builds}"
