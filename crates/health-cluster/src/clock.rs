@@ -94,7 +94,8 @@ pub(crate) fn wall() -> SystemTime {
 }
 
 fn unix_time() -> Duration {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
+    let time = wall().duration_since(SystemTime::UNIX_EPOCH);
+    time.unwrap_or_default()
 }
 
 /// Formats a time from the store.

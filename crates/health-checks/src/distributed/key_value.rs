@@ -183,6 +183,66 @@ impl KeyValueCheck {
             result.as_ref().err().map_or("ok", RoundTripError::result),
         )
     }
+
+    /// Deletes the key that may exist. With `forget`, it is not deleted again.
+    async fn delete(&self, deadline: Deadline, forget: bool) -> Result<(), RoundTripError> {
+        let Some(key) = lock(&self.leftover).clone() else {
+            return Ok(());
+        };
+        let deleting = self.store.delete(&key);
+        deadline.limit(RoundTripStep::Delete, deleting).await?;
+        if forget {
+            *lock(&self.leftover) = None;
+        }
+        Ok(())
+    }
+
+    fn key(&self) -> String {
+        let since = clock::wall().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let (prefix, id) = (&self.prefix, fastrand::u64(..));
+        format!("{prefix}/{}/{id:016x}", since.as_secs())
+    }
+
+    /// Returns the latency, and counts in `reads` how often the value was read.
+    async fn round_trip(
+        &self,
+        deadline: Deadline,
+        reads: &mut u32,
+    ) -> Result<Duration, RoundTripError> {
+        let store = &self.store;
+        let (key, token) = (self.key(), token::generate());
+        // Set before the put, because this future may be dropped during it.
+        *lock(&self.leftover) = Some(key.clone());
+        let sent = clock::instant();
+        let putting = store.put(&key, token.as_bytes());
+        deadline.limit(RoundTripStep::Put, putting).await?;
+        let put = clock::instant();
+        let pause = (self.propagation / READS).clamp(MIN_PAUSE, MAX_PAUSE);
+        loop {
+            *reads += 1;
+            let value = deadline.limit(RoundTripStep::Get, store.get(&key)).await?;
+            let now = clock::instant();
+            match value {
+                Some(value) if value == token.as_bytes() => {
+                    return Ok(now.saturating_duration_since(sent));
+                }
+                // Only this run uses the key.
+                Some(_) => return Err(RoundTripError::Changed),
+                None => {}
+            }
+            let since = now.saturating_duration_since(put);
+            if since >= self.propagation {
+                return Err(RoundTripError::Timeout(
+                    RoundTripStep::Wait,
+                    self.propagation,
+                ));
+            }
+            if now >= deadline.at {
+                return Err(deadline.missed(RoundTripStep::Wait));
+            }
+            sleep(pause.min(self.propagation.saturating_sub(since))).await;
+        }
+    }
 }
 
 /// Omits an invalid prefix, which may be a secret by mistake.
@@ -247,67 +307,5 @@ impl Check for KeyValueCheck {
             format!("invalid prefix: expected 1 to {MAX_PREFIX} visible ASCII characters"),
         )?;
         round_trip::validate_limits(self.limits)
-    }
-}
-
-impl KeyValueCheck {
-    /// Deletes the key that may exist. With `forget`, it is not deleted again.
-    async fn delete(&self, deadline: Deadline, forget: bool) -> Result<(), RoundTripError> {
-        let Some(key) = lock(&self.leftover).clone() else {
-            return Ok(());
-        };
-        let deleting = self.store.delete(&key);
-        deadline.limit(RoundTripStep::Delete, deleting).await?;
-        if forget {
-            *lock(&self.leftover) = None;
-        }
-        Ok(())
-    }
-
-    fn key(&self) -> String {
-        let since = clock::wall().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let (prefix, id) = (&self.prefix, fastrand::u64(..));
-        format!("{prefix}/{}/{id:016x}", since.as_secs())
-    }
-
-    /// Returns the latency, and counts in `reads` how often the value was read.
-    async fn round_trip(
-        &self,
-        deadline: Deadline,
-        reads: &mut u32,
-    ) -> Result<Duration, RoundTripError> {
-        let store = &self.store;
-        let (key, token) = (self.key(), token::generate());
-        // Set before the put, because this future may be dropped during it.
-        *lock(&self.leftover) = Some(key.clone());
-        let sent = clock::instant();
-        let putting = store.put(&key, token.as_bytes());
-        deadline.limit(RoundTripStep::Put, putting).await?;
-        let put = clock::instant();
-        let pause = (self.propagation / READS).clamp(MIN_PAUSE, MAX_PAUSE);
-        loop {
-            *reads += 1;
-            let value = deadline.limit(RoundTripStep::Get, store.get(&key)).await?;
-            let now = clock::instant();
-            match value {
-                Some(value) if value == token.as_bytes() => {
-                    return Ok(now.saturating_duration_since(sent));
-                }
-                // Only this run uses the key.
-                Some(_) => return Err(RoundTripError::Changed),
-                None => {}
-            }
-            let since = now.saturating_duration_since(put);
-            if since >= self.propagation {
-                return Err(RoundTripError::Timeout(
-                    RoundTripStep::Wait,
-                    self.propagation,
-                ));
-            }
-            if now >= deadline.at {
-                return Err(deadline.missed(RoundTripStep::Wait));
-            }
-            sleep(pause.min(self.propagation.saturating_sub(since))).await;
-        }
     }
 }

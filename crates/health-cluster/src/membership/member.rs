@@ -260,10 +260,8 @@ impl Member {
 
 /// Counts distinct names, because a member that was restarted has two records for a moment.
 pub(crate) fn count<'a>(members: impl Iterator<Item = &'a Member>) -> usize {
-    members
-        .map(|member| &member.id)
-        .collect::<BTreeSet<_>>()
-        .len()
+    let names: BTreeSet<_> = members.map(|member| &member.id).collect();
+    names.len()
 }
 
 /// Whether a check fails or gives no results. A check that waits for its first result does not

@@ -132,7 +132,7 @@ where
         });
     }
 
-    /// Evicts a connection if the server is at its limit. Yields up to `turns` times first, so that
+    /// Evicts a connection if the server is at its limit. Yields 1 to `turns` times first, so that
     /// a request that has arrived is read before its connection can be evicted.
     async fn make_room(&mut self, turns: usize) {
         for _ in 0..turns {
@@ -160,7 +160,7 @@ where
     /// Closes the connection that has been inactive for longest, and returns its task.
     fn evict(&mut self) -> Option<JoinHandle<()>> {
         let states = self.open.iter().map(|connection| &connection.state);
-        // Connections that opened after the last activity of the oldest one have been active since.
+        // A connection that opened after `bound` was also active after it, so the search stops there.
         let bound = self.open.first()?.state.last_active();
         let candidates = states.take_while(|state| state.opened <= bound).enumerate();
         let (position, _) = candidates.min_by_key(|(_, state)| state.last_active())?;

@@ -73,10 +73,12 @@ impl GtidSet {
 
     /// How many of these transactions `leader` has too.
     pub(super) fn count_in(&self, leader: &Self) -> u64 {
+        // The union has the shared transactions once, and the sum of the sizes has them twice.
         let shared = self.size() + leader.size() - self.union(leader).size();
         shared.try_into().unwrap_or(u64::MAX)
     }
 
+    /// The exact number of transactions, which can exceed `u64` with several origins.
     fn size(&self) -> u128 {
         let ranges = self.0.values().flatten();
         ranges.map(|(from, to)| u128::from(to - from + 1)).sum()
