@@ -20,13 +20,7 @@ pub(crate) fn program(name: &str) -> Result<PathBuf> {
 
 /// Builds a program of `src/bin` with a feature, and returns its path.
 pub(crate) fn program_with(name: &str, feature: &str) -> Result<PathBuf> {
-    build(&[
-        "--package=health-bench",
-        "--features",
-        feature,
-        "--bin",
-        name,
-    ])?;
+    build(&["-p", "health-bench", "--features", feature, "--bin", name])?;
     Ok(directory()?.join(name))
 }
 

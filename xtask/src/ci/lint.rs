@@ -21,7 +21,7 @@ pub(super) fn clippy(sh: &Shell) -> Result<()> {
     Ok(clippy.args(NO_WARNING).run()?)
 }
 
-/// Checks the crates that have the most features without any of them; `clippy` has all features.
+/// Checks the basic crates without features; `clippy` has all features.
 /// `cargo xtask release-check features` checks each feature alone, which takes as long as the tests.
 pub(super) fn features(sh: &Shell) -> Result<()> {
     let crates = ["checks", "cluster", "http", "lag", "shutdown"];

@@ -3,6 +3,7 @@
 
 use std::net::TcpStream;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use xshell::{Shell, cmd};
@@ -28,6 +29,8 @@ const GROUPS: &[&[&str]] = &[
 ];
 /// The address on which the programs listen.
 const ADDRESS: &str = "127.0.0.1:8080";
+/// How long a program may take to become healthy. It gets only the CPU time that the tests leave.
+const TIMEOUT: Duration = Duration::from_mins(5);
 /// The name that the documents give to the checkout of this repository.
 const CHECKOUT: &str = "health";
 
@@ -104,7 +107,8 @@ fn run_program(sh: &Shell, binary: &Path, code: &str) -> Result<()> {
     let url = "postgres://127.0.0.1:1/none";
     let _running = Example::start(sh, sh.cmd(binary).env("DATABASE_URL", url))?;
     let is_critical = code.contains(".critical()");
-    await_ok(ADDRESS, if is_critical { "/livez" } else { "/health" })
+    let path = if is_critical { "/livez" } else { "/health" };
+    await_ok(ADDRESS, path, TIMEOUT)
 }
 
 /// The Rust blocks with a `main`, each with the last TOML block above it.

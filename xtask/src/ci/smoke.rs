@@ -40,7 +40,7 @@ pub(super) fn run(sh: &Shell) -> Result<()> {
 fn smoke(sh: &Shell, command: Cmd<'_>) -> Result<()> {
     let mut example = Example::start(sh, command)?;
     let address = retry(TIMEOUT, || example.address())?;
-    await_ok(&address, "/ready")?;
+    await_ok(&address, "/ready", TIMEOUT)?;
     for path in PATHS {
         expect_ok(&address, path)?;
     }
@@ -54,8 +54,8 @@ fn smoke(sh: &Shell, command: Cmd<'_>) -> Result<()> {
 }
 
 /// Waits until `address` responds with 200 to `GET path`.
-pub(super) fn await_ok(address: &str, path: &str) -> Result<()> {
-    retry(TIMEOUT, || expect_ok(address, path))
+pub(super) fn await_ok(address: &str, path: &str, timeout: Duration) -> Result<()> {
+    retry(timeout, || expect_ok(address, path))
 }
 
 fn expect_ok(address: &str, path: &str) -> Result<()> {
