@@ -17,7 +17,7 @@ use health_testkit::server::{PASSWORD, Server, free_port};
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Client;
 
-use crate::{pools, run};
+use crate::{pools, run, set};
 
 /// The default name of a standby.
 pub(super) const STANDBY: &str = "walreceiver";
@@ -126,8 +126,11 @@ pub(super) async fn write(client: &Client, rows: u32) {
 /// Starts a standby, and writes to its primary. A standby learns the position of its primary with the
 /// first record, which an idle primary writes only after 15 s.
 pub(super) async fn start_streaming_standby(primary: &Server) -> Server {
+    let on_primary = admin(primary.port).await;
+    // The checkpoint of the backup would remove log that an earlier standby has yet to receive.
+    set(&on_primary, "wal_keep_size", "256MB").await;
     let standby = start_standby(primary);
-    write(&admin(primary.port).await, 1).await;
+    write(&on_primary, 1).await;
     standby
 }
 
