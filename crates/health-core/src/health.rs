@@ -34,8 +34,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// A handle to one node: it runs the checks, and answers probes from their latest results.
 ///
 /// Create one at the start of `main`, register checks, and pass it to the other crates. It is cheap to clone, and all
-/// clones refer to the same node. When the last one is dropped, the node's tasks end. All methods work before
-/// [`start`](Self::start) and after [`stop`](Self::stop).
+/// clones refer to the same node. When the last one is dropped, the node's tasks end. All methods except
+/// [`run_now`](Self::run_now) work before [`start`](Self::start) and after [`stop`](Self::stop).
 ///
 /// # Examples
 ///

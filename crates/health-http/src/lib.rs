@@ -72,7 +72,7 @@
 //! | feature | what it adds | dependencies |
 //! |---|---|---|
 //! | `actix` | the `actix` module, with a middleware for actix-web | `actix-web` without its default features |
-//! | `admin` | the `admin` module, with commands for operators; enables `server` | `ring`, `tokio-rustls` |
+//! | `admin` | the `admin` module, with commands for operators; enables `server` | `hex`, `ring`, `tokio-rustls` |
 //! | `ring`, `aws-lc-rs` | a crypto provider for the TLS of `admin` | that provider of `rustls` |
 //! | `axum` | the [`axum`](mod@axum) module, with `with_health` | `axum` without its default features |
 //! | `metrics` | `metrics::publish`, for the facade of the `metrics` crate | `async-trait`, `metrics` |

@@ -62,8 +62,9 @@ impl AlertKind {
 pub enum AlertEvent {
     /// The problem has started, or has become worse.
     ///
-    /// A critical lag, a stall and missing data fire at once. The other alerts fire once samples have confirmed them
-    /// for 2 s. During the [cooldown](crate::LagOptions::cooldown), only a worse alert fires again.
+    /// A critical lag, a stall and missing data fire at once. Missing followers are reported after the
+    /// [`silence`](crate::LagOptions::silence) limit, and other problems once samples have confirmed them for 2 s.
+    /// During the [cooldown](crate::LagOptions::cooldown), only a worse alert fires again.
     Firing,
     /// The problem has been over for 5 s (1 s for a prediction), or the follower has left the monitor.
     Resolved,

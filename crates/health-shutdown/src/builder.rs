@@ -133,8 +133,8 @@ impl ShutdownBuilder {
 
     /// Begins a shutdown, with exit code 71, when any task or thread of the process panics.
     ///
-    /// Use it if the service cannot be trusted after a panic. Panics in checks, observers, guards and steps do not
-    /// count. The panic of a worker gives exit code 70, with or without this option.
+    /// Use it if the service cannot be trusted after a panic. Panics in checks, guards and steps do not count.
+    /// The panic of a worker gives exit code 70, with or without this option.
     ///
     /// This installs a panic hook, which also calls the previous one. The hook is global, so in a test binary the
     /// panic of another test begins this shutdown too.

@@ -1,4 +1,4 @@
-//! Records as this release and the previous minor release store them. Add a record for each new shape: see
+//! Records as this release stores them. Add a record for each new shape, and keep the old one for a minor release: see
 //! `docs/compatibility.md`.
 
 use serde::Serialize;

@@ -149,8 +149,8 @@ pub trait CheckExt: Into<Registration> {
         edit(self, |spec| spec.jitter = jitter)
     }
 
-    /// Sets the age from which a result is stale, and the status becomes unknown. The default is 3 × interval + timeout
-    /// + jitter.
+    /// Sets the age from which a result is stale, and the status becomes unknown. The default is
+    /// 3 × interval + timeout + jitter.
     fn max_age(self, max_age: Duration) -> Registration {
         edit(self, |spec| spec.max_age = Some(max_age))
     }

@@ -19,10 +19,10 @@ pub enum Aggregation {
     WorstOf,
     /// The worst status of the checks that count, whether they are critical or not.
     All,
-    /// Healthy if any check that counts is healthy, else degraded if any is, else unhealthy.
+    /// The group is healthy if any check that counts is healthy, degraded if any is degraded, and otherwise unhealthy.
     Any,
-    /// Healthy with at least this many healthy checks, degraded with at least this many healthy or degraded
-    /// ones, else unhealthy. 0 means 1.
+    /// The group is healthy with at least this many healthy checks, degraded with at least this many healthy or
+    /// degraded ones, and otherwise unhealthy. 0 means 1.
     Quorum(u32),
     /// Rates the mean [score](crate::CheckState::score) of the checks, in which a critical check counts twice.
     Score {

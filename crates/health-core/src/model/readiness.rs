@@ -20,7 +20,7 @@ pub enum ReadinessOverride {
         /// Whether the stall is long enough to fail liveness too.
         fails_liveness: bool,
     },
-    /// Ready although a critical check fails, because of a cluster's budget.
+    /// The node is ready although a critical check fails, because of a cluster's budget.
     KeptReady(KeptReady),
 }
 

@@ -93,7 +93,7 @@ pub enum CheckStatus {
     Degraded,
     /// Its results are unhealthy, the check times out or panics, or the reporter has missed its heartbeat.
     Unhealthy,
-    /// No valid result: it never ran, is stale or disabled; see its [`Cause`].
+    /// The check has no valid result: it never ran, is stale or is disabled. Its [`Cause`] says which.
     #[default]
     Unknown,
     /// A reporter that has not reported yet.
