@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt as _;
 use futures_util::future::{Either, select};
 use health_checks::server::{
-    ErrorKind, Ping, ServerError, Stage, finish_login, now, timed, with_connection, within,
+    ErrorKind, Ping, ServerError, Stage, finish_login, timed, with_connection, within,
 };
 use tokio::time::timeout;
 
@@ -17,8 +17,6 @@ use super::sqlx::{ConnectOptions, Connection, Database, Error, Executor, Pool};
 
 /// After this time without a connection, [`acquire`] looks for the reason.
 const DIAGNOSE_AFTER: Duration = Duration::from_millis(100);
-/// How long it keeps looking after the pool has timed out.
-const DIAGNOSE_FOR: Duration = Duration::from_secs(1);
 
 /// Classifies an error that the server returned.
 pub type Classify = fn(&dyn DatabaseError) -> ErrorKind;
@@ -79,8 +77,7 @@ async fn acquire<DB: Database>(
     let acquire = match within(deadline, Stage::Connect, select(acquire, connect)).await? {
         // A server that hangs also makes the pool time out.
         Either::Left((Err(Error::PoolTimedOut), connect)) => {
-            let deadline = deadline.min(now() + DIAGNOSE_FOR);
-            within(deadline, Stage::Connect, connect).await??;
+            connect.await?;
             return acquired(Err(Error::PoolTimedOut));
         }
         Either::Left((result, _)) => return acquired(result),

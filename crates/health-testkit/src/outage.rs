@@ -15,7 +15,7 @@ use crate::server::Server;
 const HANG_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout of a run while the dependency is down. Only clients that wait for its return reach it.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout of a run on a full pool. Half of it must suffice for a login on a busy machine.
+/// The timeout of a run on a full pool. Three quarters of it must suffice for a login on a busy machine.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asserts that critical checks on full pools are degraded while the server responds, also after `limit_connections`

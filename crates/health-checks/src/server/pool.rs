@@ -10,8 +10,6 @@ use super::connection::QueryFuture;
 use super::error::{ErrorKind, ServerError, Stage, within};
 use crate::clock;
 
-/// How long a ping may take after a pool has timed out by itself.
-const PING_TIMEOUT: Duration = Duration::from_secs(2);
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Logs in outside of a pool, sends a query, and disconnects. A login alone would prove only that a pooler is up.
@@ -20,8 +18,9 @@ pub type Ping = QueryFuture<Result<(), ServerError>>;
 /// Awaits the `queries` of a check, which end by `deadline`. If they get no connection although the server
 /// responds, the error is [`ErrorKind::PoolBusy`].
 ///
-/// `ping` returns `None` unless the queries use a pool that has open connections. At most one ping is sent: when half
-/// of the time has passed, or when the pool times out. Cancel safe.
+/// `ping` returns `None` unless the queries use a pool that has open connections. At most one ping is sent: when a
+/// fifth of the time has passed, or when the pool times out. It gets the rest of the time, because the load that fills
+/// a pool also slows a login down. Cancel safe.
 ///
 /// # Errors
 ///
@@ -34,9 +33,10 @@ pub async fn diagnose_pool<T>(
     let mut response = pin!(maybe_done(async {
         Some(finish_login(deadline, ping()?).await)
     }));
-    let halfway = clock::before(clock::instant(), deadline, 2);
+    let start = clock::instant();
+    let late = start + deadline.saturating_duration_since(start) / 5;
     let ping_when_late = async {
-        sleep_until(halfway.into()).await;
+        sleep_until(late.into()).await;
         response.as_mut().await;
     };
     let result = match select(Box::pin(queries), pin!(ping_when_late)).await {
@@ -44,16 +44,15 @@ pub async fn diagnose_pool<T>(
         Either::Right(((), queries)) => queries.await,
     };
     let Err(error) = result else { return result };
-    let patience = match error.kind() {
+    match error.kind() {
         _ if ping().is_none() => return Err(error),
         ErrorKind::TooManyConnections => return Err(error.into_busy()),
-        ErrorKind::TimedOut(Stage::Pool) => PING_TIMEOUT,
+        ErrorKind::TimedOut(Stage::Pool) => {}
         // A new login would time out too. But the deadline may have cut short a login that had only just begun.
-        ErrorKind::TimedOut(Stage::Connect) if clock::instant() >= deadline => Duration::ZERO,
+        ErrorKind::TimedOut(Stage::Connect) if clock::instant() >= deadline => {}
         _ => return Err(error),
-    };
-    let limit = deadline.min(clock::instant() + patience);
-    within(limit, Stage::Connect, response.as_mut()).await?;
+    }
+    response.as_mut().await;
     Err(match response.take_output().flatten() {
         Some(Ok(())) => ServerError::new(ErrorKind::PoolBusy),
         Some(Err(full)) if *full.kind() == ErrorKind::TooManyConnections => full.into_busy(),
@@ -93,6 +92,8 @@ mod tests {
         for (seconds, error, server, expected, ends_at) in [
             (6, TimedOut(Pool), "responds", PoolBusy, 6),
             (0, TimedOut(Pool), "responds", PoolBusy, 0),
+            (6, TimedOut(Pool), "is slow", PoolBusy, 6),
+            (1, TimedOut(Pool), "is slow", PoolBusy, 5),
             (6, TimedOut(Pool), "is full", PoolBusy, 6),
             (0, TooManyConnections, "is full", PoolBusy, 0),
             (6, TimedOut(Connect), "responds", PoolBusy, 6),
@@ -100,7 +101,7 @@ mod tests {
             (6, TimedOut(Pool), "no pool", TimedOut(Pool), 6),
             (6, TimedOut(Pool), "is down", Refused, 6),
             (6, TimedOut(Pool), "hangs", TimedOut(Connect), 6),
-            (1, TimedOut(Pool), "hangs", TimedOut(Connect), 3),
+            (1, TimedOut(Pool), "hangs", TimedOut(Connect), 6),
             (1, TimedOut(Connect), "hangs", TimedOut(Connect), 1),
             (6, TimedOut(Query), "responds", TimedOut(Query), 6),
         ] {
@@ -112,6 +113,10 @@ mod tests {
             let response = move || async move {
                 match server {
                     "responds" => Ok(()),
+                    "is slow" => {
+                        sleep(Duration::from_secs(4)).await;
+                        Ok(())
+                    }
                     "is full" => Err(ServerError::new(TooManyConnections)),
                     "is down" => Err(ServerError::new(Refused)),
                     _ => pending().await,
