@@ -1,5 +1,6 @@
 //! Queries through a pool. Compiled once for each version of `sqlx`.
 
+use std::io::ErrorKind::NotFound;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,9 @@ use super::sqlx::{ConnectOptions, Connection, Database, Error, Executor, Pool};
 
 /// After this time without a connection, [`acquire`] looks for the reason.
 const DIAGNOSE_AFTER: Duration = Duration::from_millis(100);
+/// `sqlx` opens both kinds of file when it connects, and its error names neither.
+const MISSING_FILE: ErrorKind =
+    ErrorKind::Specific("cannot be reached because its socket or a certificate file is missing");
 
 /// Classifies an error that the server returned.
 pub type Classify = fn(&dyn DatabaseError) -> ErrorKind;
@@ -108,6 +112,9 @@ pub fn server_error(error: Error, classify: Classify) -> ServerError {
     match error {
         Error::Database(error) => {
             ServerError::new(classify(error.as_ref())).quoting(error.message())
+        }
+        Error::Io(error) if error.kind() == NotFound => {
+            ServerError::new(MISSING_FILE).quoting(error)
         }
         Error::Io(error) => error.into(),
         Error::Tls(error) => ServerError::new(ErrorKind::Tls).quoting(error),

@@ -210,6 +210,16 @@ async fn killed(server: &mut Server) {
     client.stop().await;
 }
 
+/// A missing `sslrootcert` gives the same error, so the message must not blame the server.
+#[tokio::test]
+async fn sqlx_cannot_tell_a_missing_socket_from_a_missing_certificate() {
+    let directory = tempfile::tempdir().unwrap();
+    let address = format!("postgres:///service?host={}", directory.path().display());
+    let state = result(PostgresCheck::new(sqlx(&address, 1))).await;
+    assert_failed_with(&state, "socket");
+    assert_failed_with(&state, "certificate file");
+}
+
 /// The check reports a reason, and does not repeat the bytes that it received.
 #[tokio::test]
 async fn servers_that_speak_another_protocol() {
