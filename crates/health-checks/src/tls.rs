@@ -25,6 +25,7 @@ const PROVIDERS: &[fn() -> CryptoProvider] = &[
     #[cfg(feature = "provider-aws-lc-rs")]
     crypto::aws_lc_rs::default_provider,
     #[cfg(feature = "provider-ring")]
+    #[allow(deprecated, reason = "the user chose this provider")]
     crypto::ring::default_provider,
 ];
 

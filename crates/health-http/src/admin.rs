@@ -143,6 +143,7 @@ const PROVIDERS: &[fn() -> CryptoProvider] = &[
     #[cfg(feature = "aws-lc-rs")]
     tokio_rustls::rustls::crypto::aws_lc_rs::default_provider,
     #[cfg(feature = "ring")]
+    #[allow(deprecated, reason = "the user chose this provider")]
     tokio_rustls::rustls::crypto::ring::default_provider,
 ];
 

@@ -27,6 +27,7 @@ const PROVIDERS: &[fn() -> CryptoProvider] = &[
     #[cfg(feature = "aws-lc-rs")]
     crypto::aws_lc_rs::default_provider,
     #[cfg(feature = "ring")]
+    #[allow(deprecated, reason = "the user chose this provider")]
     crypto::ring::default_provider,
 ];
 
