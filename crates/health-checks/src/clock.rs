@@ -25,18 +25,14 @@ pub(crate) const ONE_TWENTIETH: u32 = 20;
 
 /// `deadline`, minus the remaining time divided by `divisor`.
 pub(crate) fn before(now: Instant, deadline: Instant, divisor: u32) -> Instant {
-    let left = deadline.saturating_duration_since(now);
-    deadline
-        .checked_sub(left / divisor.max(1))
-        .unwrap_or(deadline)
+    let reserve = deadline.saturating_duration_since(now) / divisor.max(1);
+    deadline.checked_sub(reserve).unwrap_or(deadline)
 }
 
 /// `deadline`, minus a tenth of the remaining time, but at most `max`.
 pub(crate) fn shortly_before(now: Instant, deadline: Instant, max: Duration) -> Instant {
-    let left = deadline.saturating_duration_since(now);
-    deadline
-        .checked_sub((left / 10).min(max))
-        .unwrap_or(deadline)
+    let reserve = (deadline.saturating_duration_since(now) / 10).min(max);
+    deadline.checked_sub(reserve).unwrap_or(deadline)
 }
 
 #[cfg(test)]
