@@ -9,7 +9,8 @@ use health_core::integration::millis;
 const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// Displays a duration in a message: `2.5 s`, `350 ms`, `0.12 ms`.
-pub(crate) struct HumanDuration(pub(crate) Duration);
+#[derive(Debug)]
+pub struct HumanDuration(pub Duration);
 
 impl HumanDuration {
     /// NaN and negative numbers are displayed as more than a century.

@@ -1,14 +1,14 @@
 //! The check of one server.
 
 use std::sync::Mutex;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 #[cfg(feature = "mysql_async")]
 use health_checks::InvalidSettings;
 use health_checks::server::{
-    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState,
-    StatusLimits, judge,
+    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, PoolMonitor, ServerError,
+    ServerState, StatusLimits, judge,
 };
 use health_core::integration::lock;
 use health_core::{Check, CheckContext, Outcome, Registration};
@@ -51,6 +51,7 @@ use crate::replication::Channel;
 #[must_use = "a check does nothing until it is registered"]
 pub struct MysqlCheck {
     source: ConnectionSource,
+    pool: PoolMonitor,
     expectations: Expectations,
     /// The variables of the previous run.
     previous: Mutex<Variables>,
@@ -60,11 +61,14 @@ impl MysqlCheck {
     /// Creates a check that queries through the service's [pool](ConnectionSource), and so sees what the service's
     /// queries see.
     ///
-    /// A pool without a free connection is degraded while the server responds to a separate login. The expectations
-    /// are then not checked. A closed pool is unhealthy.
+    /// A pool without a free connection is degraded while queries on its connections get responses, and unhealthy after
+    /// [a minute](Self::progress_timeout) without one. While the pool is full, the check sends about one ping a second
+    /// through it, and does not test the expectations. A pool that is closed, or has never served the check, is unhealthy.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
+        let source = source.into();
         Self {
-            source: source.into(),
+            pool: PoolMonitor::new(source.pool()),
+            source,
             expectations: Expectations::default(),
             previous: Mutex::default(),
         }
@@ -128,6 +132,16 @@ impl MysqlCheck {
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
         self.expectations.connections = Some(StatusLimits::rising(degraded, unhealthy));
+        self
+    }
+
+    /// Sets how long a full pool may serve no query before the check is unhealthy. The default is 60 s. Raise it if the
+    /// service holds all its connections, or lets requests wait for one, for longer than that. It has no effect on a
+    /// source that is not a pool.
+    ///
+    /// Registration fails if it is zero.
+    pub fn progress_timeout(mut self, timeout: Duration) -> Self {
+        self.pool.set_progress_timeout(timeout);
         self
     }
 
@@ -206,13 +220,14 @@ impl From<MysqlCheck> for Registration {
 impl Check for MysqlCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let deadline = server::deadline(cx);
-        match server::diagnose_pool(deadline, self.query(deadline), || self.source.ping()).await {
+        match self.pool.run(deadline, self.query(deadline)).await {
             Ok(state) => judge(NAME, self.expectations, &state),
             Err(error) => error.outcome(NAME),
         }
     }
 
     fn validate(&self) -> Result<(), String> {
+        self.pool.validate()?;
         self.expectations.validate()
     }
 }

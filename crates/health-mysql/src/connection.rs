@@ -12,10 +12,11 @@ mod sqlx09;
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, Ping, ServerError};
+use health_checks::server::{ErrorKind, Pool, ServerError};
 
 /// Limits how long the following statement waits for a lock. For MySQL it is a comment.
 #[cfg(feature = "lag")]
@@ -41,9 +42,9 @@ const MARIADB_LOCK_TIMEOUT: &str =
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {
-    /// Returns a ping outside of the pool, if this is a pool with open connections.
-    pub(crate) fn ping(&self) -> Option<Ping> {
-        self.0.ping()
+    /// Returns the service's pool, if this source is one.
+    pub(crate) fn pool(&self) -> Option<Arc<dyn Pool>> {
+        self.0.pool()
     }
 
     /// Sends one query. Cancel safe.
@@ -118,8 +119,8 @@ trait Executor: Send + Sync {
         true
     }
 
-    /// Returns a ping outside of the pool, if this is a pool with open connections.
-    fn ping(&self) -> Option<Ping> {
+    /// Returns the service's pool, if this executor is one.
+    fn pool(&self) -> Option<Arc<dyn Pool>> {
         None
     }
 

@@ -3,13 +3,14 @@
 mod synchronous;
 
 use std::sync::Mutex;
+use std::time::Duration;
 
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidSettings;
 use health_checks::server::{
-    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, ServerError, ServerState,
-    StatusLimits, judge,
+    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, PoolMonitor, ServerError,
+    ServerState, StatusLimits, judge,
 };
 use health_core::integration::lock;
 use health_core::{Check, CheckContext, Outcome, Registration};
@@ -52,6 +53,7 @@ use crate::connection::{ConnectionSource, PING, ResultSet, Target};
 #[must_use = "a check does nothing until it is registered"]
 pub struct PostgresCheck {
     source: ConnectionSource,
+    pool: PoolMonitor,
     expectations: Expectations,
     commits: Mutex<SynchronousCommits>,
 }
@@ -60,11 +62,14 @@ impl PostgresCheck {
     /// Creates a check that queries through the service's [pool or client](ConnectionSource), and so sees what the
     /// service's queries see.
     ///
-    /// A pool without a free connection is degraded while the server responds to a separate login. The expectations
-    /// are then not checked. A closed pool is unhealthy.
+    /// A pool without a free connection is degraded while queries on its connections get responses, and unhealthy after
+    /// [a minute](Self::progress_timeout) without one. While the pool is full, the check sends about one ping a second
+    /// through it, and does not test the expectations. A pool that is closed, or has never served the check, is unhealthy.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
+        let source = source.into();
         Self {
-            source: source.into(),
+            pool: PoolMonitor::new(source.pool()),
+            source,
             expectations: Expectations::default(),
             commits: Mutex::default(),
         }
@@ -133,6 +138,16 @@ impl PostgresCheck {
         self
     }
 
+    /// Sets how long a full pool may serve no query before the check is unhealthy. The default is 60 s. Raise it if the
+    /// service holds all its connections, or lets requests wait for one, for longer than that. It has no effect on a
+    /// source that is not a pool.
+    ///
+    /// Registration fails if it is zero.
+    pub fn progress_timeout(mut self, timeout: Duration) -> Self {
+        self.pool.set_progress_timeout(timeout);
+        self
+    }
+
     /// Parses the response; `None` if it is malformed.
     fn read(&self, response: &ResultSet) -> Option<ServerState> {
         let mut state = state(response)?;
@@ -159,7 +174,7 @@ impl Check for PostgresCheck {
         };
         let deadline = server::deadline(cx);
         let query = self.source.query(&sql, target(self.expectations), deadline);
-        let query = server::diagnose_pool(deadline, query, || self.source.ping());
+        let query = self.pool.run(deadline, query);
         let state = query.await.and_then(|answer| {
             self.read(&answer)
                 .ok_or_else(|| ServerError::new(ErrorKind::UnexpectedAnswer))
@@ -171,6 +186,7 @@ impl Check for PostgresCheck {
     }
 
     fn validate(&self) -> Result<(), String> {
+        self.pool.validate()?;
         self.expectations.validate()
     }
 }

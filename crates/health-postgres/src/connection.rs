@@ -17,10 +17,11 @@ mod sqlx08;
 mod sqlx09;
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use health_checks::server::{self, ErrorKind, Ping, ServerError};
+use health_checks::server::{self, ErrorKind, Pool, ServerError};
 
 /// How long the server lets a check or a lag source wait for a lock.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -54,9 +55,9 @@ pub(crate) const READ_ONLY: ErrorKind = ErrorKind::Specific(
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {
-    /// Returns a ping outside of the pool, if this is a pool with open connections.
-    pub(crate) fn ping(&self) -> Option<Ping> {
-        self.0.ping()
+    /// Returns the service's pool, if this source is one.
+    pub(crate) fn pool(&self) -> Option<Arc<dyn Pool>> {
+        self.0.pool()
     }
 
     /// Sends one or more `SELECT` statements in one round trip. Cancel safe.
@@ -140,8 +141,8 @@ trait Executor: Send + Sync {
         true
     }
 
-    /// Returns a ping outside of the pool, if this is a pool with open connections.
-    fn ping(&self) -> Option<Ping> {
+    /// Returns the service's pool, if this executor is one.
+    fn pool(&self) -> Option<Arc<dyn Pool>> {
         None
     }
 

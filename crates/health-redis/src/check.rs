@@ -1,9 +1,12 @@
 //! The check of one server: whether it answers, its role, its memory.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server::{
-    self, Assessment, DatabaseRole, ErrorKind, FRACTIONS, ServerError, StatusLimits, percent, worst,
+    self, Assessment, DatabaseRole, ErrorKind, FRACTIONS, PoolMonitor, ServerError, StatusLimits,
+    percent, worst,
 };
 use health_core::{Check, CheckContext, Outcome, Registration, Status};
 use tokio::time::timeout_at;
@@ -26,7 +29,8 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// | the cluster is down | unhealthy |
 /// | a primary refuses writes (`min-replicas-to-write`, out of memory) | degraded; unhealthy if a primary is [expected](Self::expect_role) |
 /// | a replica has no link to its primary | degraded; unhealthy if a replica is expected |
-/// | the pool has no free connection, but the server responds to a separate `PING` | degraded |
+/// | the pool has no free connection, but commands on its connections get responses | degraded |
+/// | the pool has served no command for [a minute](Self::progress_timeout), or has never served the check | unhealthy |
 /// | the cluster serves only some slots | degraded |
 ///
 /// The state comes from `INFO` and, where they apply, `CLUSTER INFO` and `CONFIG GET`. A command that
@@ -52,6 +56,7 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 #[must_use = "a check does nothing until it is registered"]
 pub struct RedisCheck {
     source: ConnectionSource,
+    pool: PoolMonitor,
     role: Option<DatabaseRole>,
     memory: Option<StatusLimits>,
 }
@@ -59,8 +64,10 @@ pub struct RedisCheck {
 impl RedisCheck {
     /// Creates a check that uses the service's [connection, pool or client](ConnectionSource).
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
+        let source = source.into();
         Self {
-            source: source.into(),
+            pool: PoolMonitor::new(source.pool()),
+            source,
             role: None,
             memory: None,
         }
@@ -98,6 +105,16 @@ impl RedisCheck {
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
         self.memory = Some(StatusLimits::rising(degraded, unhealthy));
+        self
+    }
+
+    /// Sets how long a full pool may serve no command before the check is unhealthy. The default is 60 s. Raise it if the
+    /// service holds all its connections, or lets requests wait for one, for longer than that. It has no effect on a
+    /// source that is not a pool.
+    ///
+    /// Registration fails if it is zero.
+    pub fn progress_timeout(mut self, timeout: Duration) -> Self {
+        self.pool.set_progress_timeout(timeout);
         self
     }
 
@@ -147,13 +164,14 @@ impl Check for RedisCheck {
             answered
                 .map_err(|_elapsed| ServerError::new(ErrorKind::TimedOut(self.source.stage())))?
         };
-        match server::diagnose_pool(deadline, queries, || self.source.ping_outside_pool()).await {
+        match self.pool.run(deadline, queries).await {
             Ok(()) => self.outcome(&state),
             Err(error) => error.with_latency(state.latency_ms).outcome(NAME),
         }
     }
 
     fn validate(&self) -> Result<(), String> {
+        self.pool.validate()?;
         self.memory
             .map_or(Ok(()), |limits| limits.validate("limits", FRACTIONS))
     }

@@ -3,11 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-#[cfg(feature = "deadpool")]
-use deadpool::managed::Manager as _;
 use health_checks::InvalidSettings;
 use health_checks::server::{
-    ErrorKind, IdleConnections, InFlight, Ping, QueryFuture, ServerError, Stage, timed,
+    ErrorKind, IdleConnections, InFlight, Pool, QueryFuture, ServerError, Stage, timed,
 };
 use health_checks::tls::Tls;
 use redis::aio::{ConnectionLike, ConnectionManager, MultiplexedConnection};
@@ -16,7 +14,7 @@ use redis::{Client, Cmd, FromRedisValue, RedisResult, Value};
 use crate::connector::{Connection, Connector, Node};
 use crate::error::server_error;
 #[cfg(feature = "deadpool")]
-use crate::error::{extra_login_error, pool_error};
+use crate::pool::SharedPool;
 
 /// How many redirections of a cluster a command follows.
 const MAX_REDIRECTS: usize = 5;
@@ -43,7 +41,7 @@ pub struct ConnectionSource(Source);
 
 enum Source {
     #[cfg(feature = "deadpool")]
-    Pool(deadpool_redis::Pool),
+    Pool(SharedPool),
     Shared {
         /// Sends a command on the connection.
         send: Box<dyn Fn(Cmd) -> QueryFuture<RedisResult<Value>> + Send + Sync>,
@@ -82,7 +80,7 @@ impl From<MultiplexedConnection> for ConnectionSource {
 #[cfg(feature = "deadpool")]
 impl From<deadpool_redis::Pool> for ConnectionSource {
     fn from(pool: deadpool_redis::Pool) -> Self {
-        Self(Source::Pool(pool))
+        Self(Source::Pool(SharedPool(pool)))
     }
 }
 
@@ -168,9 +166,7 @@ impl ConnectionSource {
             Source::Pool(pool) => {
                 // Dropped before the answer, the connection goes back to the pool, which sends a
                 // `PING` before it is used again. The client discards the late answer.
-                let connection = pool.get().await;
-                let mut connection =
-                    connection.map_err(|error| pool_error(error, pool.status().size > 0))?;
+                let mut connection = pool.acquire().await?;
                 timed(connection.req_packed_command(command)).await
             }
             Source::Shared { send, in_flight } => {
@@ -185,19 +181,11 @@ impl ConnectionSource {
         Ok((answer, latency_ms))
     }
 
-    /// Returns a ping outside of the pool, if this is a pool with open connections.
-    pub(crate) fn ping_outside_pool(&self) -> Option<Ping> {
+    /// Returns the service's pool, if this source is one.
+    pub(crate) fn pool(&self) -> Option<Arc<dyn Pool>> {
         match &self.0 {
             #[cfg(feature = "deadpool")]
-            Source::Pool(pool) if pool.status().size > 0 => {
-                let pool = pool.clone();
-                Some(Box::pin(async move {
-                    let mut connection =
-                        pool.manager().create().await.map_err(extra_login_error)?;
-                    let response = redis::cmd("PING").exec_async(&mut connection).await;
-                    response.map_err(extra_login_error)
-                }))
-            }
+            Source::Pool(pool) => Some(Arc::new(pool.clone())),
             _ => None,
         }
     }
@@ -206,9 +194,7 @@ impl ConnectionSource {
     pub(crate) fn stage(&self) -> Stage {
         match &self.0 {
             #[cfg(feature = "deadpool")]
-            Source::Pool(pool) if pool.status().available == 0 && pool.status().size > 0 => {
-                Stage::Pool
-            }
+            Source::Pool(pool) if pool.is_exhausted() => Stage::Pool,
             _ => Stage::Query,
         }
     }

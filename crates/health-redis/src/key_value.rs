@@ -1,16 +1,22 @@
 //! Redis as a key-value store, for `KeyValueCheck`.
 
+use std::future::ready;
+use std::time::Duration;
+
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::distributed::KeyValue;
-use health_checks::server::{ErrorKind, ServerError, Stage};
+use health_checks::server::{self, ErrorKind, PoolMonitor, ServerError};
 use health_core::BoxError;
+use redis::{Cmd, FromRedisValue};
 
 use crate::connection::ConnectionSource;
 use crate::error::adapter_error;
 
 /// After this time the server deletes a value that its writer did not delete.
 const EXPIRY_SECONDS: u64 = 300;
+/// How long the server has to respond to a login or a ping beside a full pool.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An adapter that lets the `KeyValueCheck` of `health-checks` write to a Redis server and read the value back.
 ///
@@ -23,13 +29,16 @@ const EXPIRY_SECONDS: u64 = 300;
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisKeyValue {
     source: ConnectionSource,
+    pool: PoolMonitor,
 }
 
 impl RedisKeyValue {
     /// Creates an adapter that uses the service's [connection, pool or client](ConnectionSource).
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
+        let source = source.into();
         Self {
-            source: source.into(),
+            pool: PoolMonitor::new(source.pool()),
+            source,
         }
     }
 
@@ -41,6 +50,20 @@ impl RedisKeyValue {
     pub fn connect(url: &str) -> Result<Self, InvalidSettings> {
         ConnectionSource::connect(url).map(Self::new)
     }
+
+    /// Sets how long a full pool may serve no command and still count as busy. The default is 60 s. Raise it if the
+    /// service holds all its connections, or lets requests wait for one, for longer than that. With zero, a full pool
+    /// is never busy.
+    pub fn progress_timeout(mut self, timeout: Duration) -> Self {
+        self.pool.set_progress_timeout(timeout);
+        self
+    }
+
+    async fn query<T: FromRedisValue>(&self, command: &Cmd) -> Result<T, BoxError> {
+        let response = self.source.query(command).await.map_err(adapter_error)?;
+        self.pool.record_response();
+        Ok(response)
+    }
 }
 
 #[async_trait]
@@ -48,26 +71,23 @@ impl KeyValue for RedisKeyValue {
     async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError> {
         let mut command = redis::cmd("SET");
         command.arg(key).arg(value).arg("EX").arg(EXPIRY_SECONDS);
-        self.source.query(&command).await.map_err(adapter_error)
+        self.query(&command).await
     }
 
     async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError> {
         let command = redis::cmd("GET").arg(key).to_owned();
-        self.source.query(&command).await.map_err(adapter_error)
+        self.query(&command).await
     }
 
     async fn delete(&self, key: &str) -> Result<(), BoxError> {
         let command = redis::cmd("DEL").arg(key).to_owned();
-        self.source.query(&command).await.map_err(adapter_error)
+        self.query(&command).await
     }
 
     async fn is_busy(&self) -> bool {
-        match (self.source.stage(), self.source.ping_outside_pool()) {
-            (Stage::Pool, Some(ping)) => matches!(
-                ping.await.as_ref().map_err(ServerError::kind),
-                Ok(()) | Err(ErrorKind::TooManyConnections)
-            ),
-            _ => false,
-        }
+        let timeout = ServerError::new(ErrorKind::TimedOut(self.source.stage()));
+        let deadline = server::now() + DIAGNOSIS_TIMEOUT;
+        let diagnosis = self.pool.run(deadline, ready(Err::<(), _>(timeout))).await;
+        diagnosis.is_err_and(|error| *error.kind() == ErrorKind::PoolBusy)
     }
 }

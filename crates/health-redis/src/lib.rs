@@ -28,6 +28,8 @@ mod info;
 mod key_value;
 #[cfg(feature = "lag")]
 pub mod lag;
+#[cfg(feature = "deadpool")]
+mod pool;
 mod pub_sub;
 
 pub use check::RedisCheck;

@@ -2,13 +2,16 @@
 
 use std::io::ErrorKind::NotFound;
 use std::pin::pin;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use futures_util::future::{Either, select};
 use health_checks::server::{
-    ErrorKind, Ping, ServerError, Stage, finish_login, timed, with_connection, within,
+    self, ErrorKind, Login, ServerError, Stage, finish_login, timed, with_connection, within,
 };
+use health_core::async_trait;
+use health_core::integration::lock;
 use tokio::time::timeout;
 
 use super::raw_sql;
@@ -16,7 +19,8 @@ use super::sqlx::error::DatabaseError;
 use super::sqlx::pool::PoolConnection;
 use super::sqlx::{ConnectOptions, Connection, Database, Error, Executor, Pool};
 
-/// After this time without a connection, [`acquire`] looks for the reason.
+const PING: &str = "SELECT 1";
+/// After this time without a connection, [`SharedPool::acquire`] looks for the reason.
 const DIAGNOSE_AFTER: Duration = Duration::from_millis(100);
 /// `sqlx` opens both kinds of file when it connects, and its error names neither.
 const MISSING_FILE: ErrorKind =
@@ -25,86 +29,139 @@ const MISSING_FILE: ErrorKind =
 /// Classifies an error that the server returned.
 pub type Classify = fn(&dyn DatabaseError) -> ErrorKind;
 
-/// Sends `sql` on a connection from `pool`. `parse` converts the rows and the latency in milliseconds.
-///
-/// The connection returns to the pool only if there is a response, and `keep` accepts it.
-///
-/// # Errors
-///
-/// There is no connection, the query fails, or `deadline` passes.
-pub async fn query_and_keep_if<DB: Database, T>(
-    pool: &Pool<DB>,
-    sql: &str,
-    deadline: Instant,
+/// The service's pool.
+#[derive(Debug)]
+pub struct SharedPool<DB: Database> {
+    pool: Pool<DB>,
     classify: Classify,
-    parse: impl FnOnce(Vec<DB::Row>, f64) -> T,
-    keep: impl FnOnce(&Result<T, ServerError>) -> bool,
-) -> Result<T, ServerError>
+    /// The deadline of the last run that logged in outside of the pool. All queries of a run have the same deadline.
+    diagnosed_run: Mutex<Option<Instant>>,
+}
+
+impl<DB: Database> SharedPool<DB>
 where
     for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
-    let query = with_connection(
-        acquire(pool, deadline, classify).await?,
-        // The first poll sends the logout, without which the server logs an aborted connection.
-        |connection| drop(connection.detach().close().now_or_never()),
-        async |connection: &mut PoolConnection<DB>| match timed(connection.fetch_all(raw_sql(sql)))
-            .await
+    /// Wraps `pool`.
+    pub fn new(pool: Pool<DB>, classify: Classify) -> Self {
+        Self {
+            pool,
+            classify,
+            diagnosed_run: Mutex::default(),
+        }
+    }
+
+    /// Sends `sql` on a connection from the pool. `parse` converts the rows and the latency in milliseconds.
+    ///
+    /// The connection returns to the pool only if there is a response, and `keep` accepts it.
+    ///
+    /// # Errors
+    ///
+    /// There is no connection, the query fails, or `deadline` passes.
+    pub async fn query_and_keep_if<T>(
+        &self,
+        sql: &str,
+        deadline: Instant,
+        parse: impl FnOnce(Vec<DB::Row>, f64) -> T,
+        keep: impl FnOnce(&Result<T, ServerError>) -> bool,
+    ) -> Result<T, ServerError> {
+        let connection = self.acquire(deadline).await?;
+        let query = self.send(connection, sql, parse, keep);
+        within(deadline, Stage::Query, query).await?
+    }
+
+    async fn send<T>(
+        &self,
+        connection: PoolConnection<DB>,
+        sql: &str,
+        parse: impl FnOnce(Vec<DB::Row>, f64) -> T,
+        keep: impl FnOnce(&Result<T, ServerError>) -> bool,
+    ) -> Result<T, ServerError> {
+        let query = async |connection: &mut PoolConnection<DB>| match timed(
+            connection.fetch_all(raw_sql(sql)),
+        )
+        .await
         {
             Ok((rows, latency_ms)) => Ok(parse(rows, latency_ms)),
-            Err(error) => Err(server_error(error, classify)),
-        },
-        keep,
-    );
-    within(deadline, Stage::Query, query).await?
-}
-
-/// Acquires a connection from `pool`.
-///
-/// While the server refuses connections, the pool tries again until its `acquire_timeout`, and then
-/// reports only a timeout. So if no connection is available after 100 ms, one connection is made
-/// outside of the pool, to find the reason. It does not count as one of the pool's
-/// `max_connections`.
-async fn acquire<DB: Database>(
-    pool: &Pool<DB>,
-    deadline: Instant,
-    classify: Classify,
-) -> Result<PoolConnection<DB>, ServerError> {
-    let acquired = |result: Result<_, Error>| result.map_err(|error| server_error(error, classify));
-    let mut acquire = pin!(pool.acquire());
-    if let Ok(result) = timeout(DIAGNOSE_AFTER, &mut acquire).await {
-        return acquired(result);
+            Err(error) => Err(server_error(error, self.classify)),
+        };
+        with_connection(connection, close, query, keep).await
     }
-    let options = pool.connect_options();
-    let login = async move { options.connect().await?.close().await };
-    let login = login.map(move |result| result.map_err(|error| server_error(error, classify)));
-    let connect = pin!(finish_login(deadline, Box::pin(login)));
-    let acquire = match within(deadline, Stage::Connect, select(acquire, connect)).await? {
-        // A server that hangs also makes the pool time out.
-        Either::Left((Err(Error::PoolTimedOut), connect)) => {
-            connect.await?;
-            return acquired(Err(Error::PoolTimedOut));
+
+    /// Acquires a connection. A timeout at [`Stage::Pool`] means that the server responds.
+    ///
+    /// While the server refuses connections, the pool retries until its `acquire_timeout`, and then reports only a
+    /// timeout. So if no connection is available after 100 ms, one login outside of the pool finds the reason. It does
+    /// not count as one of the pool's `max_connections`.
+    async fn acquire(&self, deadline: Instant) -> Result<PoolConnection<DB>, ServerError> {
+        let mut acquire = pin!(self.wait_for_connection());
+        if *lock(&self.diagnosed_run) == Some(deadline) {
+            return within(deadline, Stage::Pool, acquire).await?;
         }
-        Either::Left((result, _)) => return acquired(result),
-        Either::Right((Err(error), _)) => return Err(error),
-        Either::Right((Ok(()), acquire)) => acquire,
-    };
-    acquired(within(deadline, Stage::Pool, acquire).await?)
+        let mut login = pin!(self.log_in(deadline));
+        let result = match timeout(DIAGNOSE_AFTER, &mut acquire).await {
+            Ok(result) => result,
+            Err(_elapsed) => match select(&mut acquire, &mut login).await {
+                Either::Left((result, _)) => result,
+                Either::Right((logged_in, _)) => {
+                    logged_in?;
+                    return within(deadline, Stage::Pool, acquire).await?;
+                }
+            },
+        };
+        // A server that hangs also makes the pool time out.
+        if matches!(&result, Err(error) if *error.kind() == ErrorKind::TimedOut(Stage::Pool)) {
+            login.await?;
+        }
+        result
+    }
+
+    async fn wait_for_connection(&self) -> Result<PoolConnection<DB>, ServerError> {
+        let connection = self.pool.acquire().await;
+        connection.map_err(|error| server_error(error, self.classify))
+    }
+
+    /// Logs in outside of the pool, sends a query, and disconnects.
+    async fn log_in(&self, deadline: Instant) -> Result<(), ServerError> {
+        let options = self.pool.connect_options();
+        let login = async move {
+            let mut connection = options.connect().await?;
+            let response = connection.execute(raw_sql(PING)).await.map(drop);
+            response.and(connection.close().await)
+        };
+        let classify = self.classify;
+        let login = login.map(move |result| result.map_err(|error| server_error(error, classify)));
+        finish_login(deadline, Box::pin(login)).await?;
+        *lock(&self.diagnosed_run) = Some(deadline);
+        Ok(())
+    }
 }
 
-/// Returns a ping outside of `pool`, unless the pool is empty. `sqlx` also counts connections that are being opened.
-pub fn ping<DB: Database>(pool: &Pool<DB>, classify: Classify) -> Option<Ping>
+#[async_trait]
+impl<DB: Database> server::Pool for SharedPool<DB>
 where
     for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
-    let options = (pool.size() > 0).then(|| pool.connect_options())?;
-    let ping = async move {
-        let mut connection = options.connect().await?;
-        let response = connection.execute(raw_sql("SELECT 1")).await.map(drop);
-        response.and(connection.close().await)
-    };
-    Some(Box::pin(ping.map(move |result| {
-        result.map_err(|error| server_error(error, classify))
-    })))
+    /// `sqlx` also counts the connections that it is opening.
+    fn has_connections(&self) -> bool {
+        self.pool.size() > 0
+    }
+
+    async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
+        let connection = self.wait_for_connection().await?;
+        let query = self.send(connection, PING, |_, _| (), |_| true);
+        within(server::now() + timeout, Stage::Query, query).await?
+    }
+
+    /// A query that has to wait logs in by itself.
+    fn login(&self) -> Option<Login> {
+        None
+    }
+}
+
+/// The first poll sends the logout, without which the server logs an aborted connection.
+fn close<DB: Database>(connection: PoolConnection<DB>) {
+    connection.detach().close().now_or_never();
 }
 
 /// Converts an error of `sqlx`.

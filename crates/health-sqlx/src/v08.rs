@@ -3,7 +3,7 @@
 #[path = "pool.rs"]
 mod pool;
 
-pub use pool::{Classify, ping, query_and_keep_if, server_error};
+pub use pool::{Classify, SharedPool, server_error};
 #[doc(no_inline)]
 pub use sqlx08 as sqlx;
 

@@ -5,7 +5,7 @@ mod pool;
 
 #[doc(no_inline)]
 pub use ::sqlx;
-pub use pool::{Classify, ping, query_and_keep_if, server_error};
+pub use pool::{Classify, SharedPool, server_error};
 
 /// A query that is sent without a prepared statement.
 pub fn raw_sql(sql: &str) -> sqlx::RawSql {

@@ -35,6 +35,7 @@ pub mod mysql;
 pub mod outage;
 #[cfg(feature = "postgres")]
 pub mod postgres;
+pub mod proxy;
 pub mod raw;
 pub mod resolver;
 #[cfg(unix)]
@@ -43,3 +44,5 @@ pub mod server;
 mod template;
 #[cfg(unix)]
 pub mod tls;
+#[cfg(unix)]
+pub mod traffic;

@@ -17,11 +17,17 @@ use crate::template::DataTemplate;
 
 static TEMPLATE: DataTemplate = DataTemplate::new();
 
-/// A server with the database `service`, the user `app` without special privileges, and the user
-/// `watcher`, who may read the replication status.
+/// A server with the database and the users of [`create_users`].
 pub async fn start() -> Server {
     let server = start_with(1, &[]);
-    let mut admin = admin(server.port).await;
+    create_users(server.port).await;
+    server
+}
+
+/// Creates the database `service`, the user `app` without special privileges, and the user `watcher`, who may read the
+/// replication status.
+pub async fn create_users(port: u16) {
+    let mut admin = admin(port).await;
     admin.query_drop("CREATE DATABASE service").await.unwrap();
     // A connection over the socket comes from `localhost`, for which `%` is not enough.
     for host in ["%", "localhost"] {
@@ -35,7 +41,6 @@ pub async fn start() -> Server {
         }
     }
     admin.disconnect().await.unwrap();
-    server
 }
 
 /// A replica of `primary` that has caught up.

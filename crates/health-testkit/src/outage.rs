@@ -18,17 +18,22 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a run on a full pool. Three quarters of it must suffice for a login on a busy machine.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asserts that critical checks on full pools are degraded while the server responds, also after `limit_connections`
-/// has made it refuse logins, and unhealthy while it hangs and after it was killed.
-pub async fn only_an_outage_fails_full_pools(
+/// Asserts that critical checks on pools that `fill_pools` has just filled are degraded while the server responds, also
+/// after `limit_connections` has made it refuse logins, and unhealthy while it hangs and after it was killed.
+pub async fn only_an_outage_fails_full_pools<T>(
     server: &mut Server,
     checks: impl IntoIterator<Item = Registration>,
+    fill_pools: impl Future<Output = T>,
     limit_connections: impl Future<Output = ()>,
 ) {
     let start = |check: Registration| {
         Monitored::start(check.critical().timeout(BUSY_TIMEOUT).thresholds(1, 1))
     };
     let checks: Vec<_> = checks.into_iter().map(start).collect();
+    for check in &checks {
+        check.run_until("a response", CheckState::is_healthy).await;
+    }
+    let _connections = fill_pools.await;
     all_become(&checks, CheckStatus::Degraded).await;
     server.suspend();
     all_become(&checks, CheckStatus::Unhealthy).await;

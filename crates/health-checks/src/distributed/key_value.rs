@@ -53,9 +53,11 @@ pub trait KeyValue: Send + Sync + 'static {
     /// Returns the client's error.
     async fn delete(&self, key: &str) -> Result<(), BoxError>;
 
-    /// Returns whether the client's pool has no free connection although the server responds. Override it for a pooled
-    /// client, so that load only degrades the check. The check calls it after an operation has failed or timed out. The
-    /// default returns `false`.
+    /// Returns whether the client's pool has no free connection, and operations on its connections still succeed.
+    /// Override it for a pooled client, so that load only degrades the check. A pool whose connections have leaked or
+    /// hang is full too, but not busy.
+    ///
+    /// The check calls it after an operation has failed or timed out. The default returns `false`.
     async fn is_busy(&self) -> bool {
         false
     }

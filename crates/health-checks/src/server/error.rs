@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::future::Future;
 use std::io;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use health_core::integration::debug_as_sentence;
 use health_core::{BoxError, Outcome};
@@ -12,6 +12,7 @@ use health_core::{BoxError, Outcome};
 use tokio::time::timeout_at;
 
 use crate::clock;
+use crate::duration::HumanDuration;
 
 /// The category of a [`ServerError`]. It selects the message and the status of the check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,8 +44,11 @@ pub enum ErrorKind {
     UnexpectedAnswer,
     /// The service closed the pool.
     PoolClosed,
-    /// The pool has no free connection, but the server responds. This is load, so a check is only degraded.
+    /// The pool has no free connection, but queries on its connections get responses. This is load, so a check is only
+    /// degraded.
     PoolBusy,
+    /// The server responds, but no query on the pool's connections has had a response for at least this long.
+    PoolStuck(Duration),
     /// Another error of the pool.
     Pool,
     /// There was no result in time.
@@ -92,6 +96,10 @@ impl ErrorKind {
     fn describe(&self) -> Cow<'static, str> {
         Cow::Borrowed(match self {
             Self::Code(code) => return format!("responded with {code}").into(),
+            Self::PoolStuck(time) => {
+                let time = HumanDuration(*time);
+                return format!("responds, but the pool has served no query for {time}").into();
+            }
             Self::PoolClosed => "cannot be queried: the pool is closed",
             Self::Pool => "cannot be queried: the pool failed to provide a connection",
             Self::TimedOut(Stage::Pool) => "cannot be queried: no free connection in the pool",
@@ -166,9 +174,9 @@ impl ServerError {
         self
     }
 
-    /// Reports a server's limit of connections as load, and keeps the server's words.
-    pub(super) fn into_busy(mut self) -> Self {
-        self.kind = ErrorKind::PoolBusy;
+    /// Changes the kind, and keeps the server's words.
+    pub(super) fn with_kind(mut self, kind: ErrorKind) -> Self {
+        self.kind = kind;
         self
     }
 

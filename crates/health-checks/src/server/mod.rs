@@ -47,6 +47,8 @@ mod endpoints;
 mod error;
 mod expectations;
 mod pool;
+mod pool_monitor;
+mod progress;
 mod query;
 
 use std::time::Instant;
@@ -60,6 +62,7 @@ pub use query::{Query, QueryResult};
 // What only this toolkit's server crates use. It is not covered by semver.
 #[doc(hidden)]
 pub use {
+    crate::duration::HumanDuration,
     crate::limits::{FRACTIONS, StatusLimits, percent},
     crate::resolver::Resolver,
     crate::validation::Validation,
@@ -70,7 +73,9 @@ pub use {
     expectations::{
         Assessment, ConnectionUsage, Expectations, ServerState, judge, judge_role, worst,
     },
-    pool::{Ping, diagnose_pool, finish_login},
+    pool::{Login, Pool, finish_login},
+    pool_monitor::PoolMonitor,
+    progress::Progress,
     query::CustomClient,
 };
 

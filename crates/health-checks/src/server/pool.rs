@@ -1,8 +1,9 @@
-//! Distinguishes a busy pool from a server that is down or hangs. Both leave a check without a connection.
+//! Distinguishes a full pool from a server that is down or hangs. Both leave a check without a connection.
 
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use futures_util::future::{Either, maybe_done, select};
 use tokio::time::sleep_until;
 
@@ -13,51 +14,77 @@ use crate::clock;
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Logs in outside of a pool, sends a query, and disconnects. A login alone would prove only that a pooler is up.
-pub type Ping = QueryFuture<Result<(), ServerError>>;
+pub type Login = QueryFuture<Result<(), ServerError>>;
 
-/// Awaits the `queries` of a check, which end by `deadline`. If they get no connection although the server
-/// responds, the error is [`ErrorKind::PoolBusy`].
+/// A connection pool that a check shares with the service.
+#[async_trait]
+pub trait Pool: Send + Sync + 'static {
+    /// Whether the pool has connections. Some pools also count those that they are opening.
+    fn has_connections(&self) -> bool;
+
+    /// Waits for a connection of the pool, and sends a trivial query. Closes the connection if the query has no
+    /// response within `timeout`, or if the future is dropped during the query.
+    async fn ping(&self, timeout: Duration) -> Result<(), ServerError>;
+
+    /// Returns a login outside of the pool. With `None`, a timeout of the pool means that the pool is full.
+    fn login(&self) -> Option<Login>;
+}
+
+/// Why the queries of a run have failed.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// The server responds, but the pool has no free connection and cannot open another.
+    PoolFull(ServerError),
+    Other(ServerError),
+}
+
+/// Awaits the `queries` of a run, which end by `deadline`, and finds out whether a failure is due to a full pool.
 ///
-/// `ping` returns `None` unless the queries use a pool that has open connections. At most one ping is sent: when a
-/// fifth of the time has passed, or when the pool times out. It gets the rest of the time, because the load that fills
-/// a pool also slows a login down. Cancel safe.
-///
-/// # Errors
-///
-/// The error of the queries, or that of the ping if it explains more.
-pub async fn diagnose_pool<T>(
+/// Logs in at most once: when a fifth of the time has passed, or when the pool times out. The login gets the rest of
+/// the time, because the load that fills a pool also slows a login down. Cancel safe.
+pub(super) async fn diagnose<T>(
+    pool: &dyn Pool,
     deadline: Instant,
     queries: impl Future<Output = Result<T, ServerError>>,
-    ping: impl Fn() -> Option<Ping>,
-) -> Result<T, ServerError> {
-    let mut response = pin!(maybe_done(async {
-        Some(finish_login(deadline, ping()?).await)
+) -> Result<T, Failure> {
+    let mut login = pin!(maybe_done(async {
+        Some(finish_login(deadline, pool.login()?).await)
     }));
     let start = clock::instant();
     let late = start + deadline.saturating_duration_since(start) / 5;
-    let ping_when_late = async {
+    let login_when_late = async {
         sleep_until(late.into()).await;
-        response.as_mut().await;
+        if pool.has_connections() {
+            login.as_mut().await;
+        }
     };
-    let result = match select(Box::pin(queries), pin!(ping_when_late)).await {
+    let result = match select(Box::pin(queries), pin!(login_when_late)).await {
         Either::Left((result, _)) => result,
         Either::Right(((), queries)) => queries.await,
     };
-    let Err(error) = result else { return result };
+    let error = match result {
+        Ok(response) => return Ok(response),
+        Err(error) => error,
+    };
     match error.kind() {
-        _ if ping().is_none() => return Err(error),
-        ErrorKind::TooManyConnections => return Err(error.into_busy()),
+        _ if !pool.has_connections() => return Err(Failure::Other(error)),
+        ErrorKind::TooManyConnections => return Err(Failure::PoolFull(error)),
         ErrorKind::TimedOut(Stage::Pool) => {}
         // A new login would time out too. But the deadline may have cut short a login that had only just begun.
         ErrorKind::TimedOut(Stage::Connect) if clock::instant() >= deadline => {}
-        _ => return Err(error),
+        _ => return Err(Failure::Other(error)),
     }
-    response.as_mut().await;
-    Err(match response.take_output().flatten() {
-        Some(Ok(())) => ServerError::new(ErrorKind::PoolBusy),
-        Some(Err(full)) if *full.kind() == ErrorKind::TooManyConnections => full.into_busy(),
-        Some(Err(outage)) => outage,
+    login.as_mut().await;
+    let error = match login.take_output().flatten() {
+        Some(Ok(())) => ServerError::new(ErrorKind::TimedOut(Stage::Pool)),
+        Some(Err(login_error)) => login_error,
         None => error,
+    };
+    Err(match error.kind() {
+        ErrorKind::TimedOut(Stage::Pool) | ErrorKind::TooManyConnections => {
+            Failure::PoolFull(error)
+        }
+        _ => Failure::Other(error),
     })
 }
 
@@ -68,7 +95,7 @@ pub async fn diagnose_pool<T>(
 /// # Errors
 ///
 /// The login fails, panics or times out.
-pub async fn finish_login(deadline: Instant, login: Ping) -> Result<(), ServerError> {
+pub async fn finish_login(deadline: Instant, login: Login) -> Result<(), ServerError> {
     let deadline = deadline.min(clock::instant() + LOGIN_TIMEOUT);
     #[allow(clippy::disallowed_methods, reason = "the deadline ends the task")]
     let task = tokio::spawn(within(deadline, Stage::Connect, login));
@@ -84,49 +111,87 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_pool_is_busy_only_if_it_has_connections_and_the_server_responds() {
-        use ErrorKind::{PoolBusy, Refused, TimedOut, TooManyConnections};
-        use Stage::{Connect, Pool, Query};
-        // The queries fail after some seconds. The deadline is at 6 s.
-        for (seconds, error, server, expected, ends_at) in [
-            (6, TimedOut(Pool), "responds", PoolBusy, 6),
-            (0, TimedOut(Pool), "responds", PoolBusy, 0),
-            (6, TimedOut(Pool), "is slow", PoolBusy, 6),
-            (1, TimedOut(Pool), "is slow", PoolBusy, 5),
-            (6, TimedOut(Pool), "is full", PoolBusy, 6),
-            (0, TooManyConnections, "is full", PoolBusy, 0),
-            (6, TimedOut(Connect), "responds", PoolBusy, 6),
-            (0, TooManyConnections, "no pool", TooManyConnections, 0),
-            (6, TimedOut(Pool), "no pool", TimedOut(Pool), 6),
-            (6, TimedOut(Pool), "is down", Refused, 6),
-            (6, TimedOut(Pool), "hangs", TimedOut(Connect), 6),
-            (1, TimedOut(Pool), "hangs", TimedOut(Connect), 6),
-            (1, TimedOut(Connect), "hangs", TimedOut(Connect), 1),
-            (6, TimedOut(Query), "responds", TimedOut(Query), 6),
-        ] {
-            let start = clock::instant();
-            let queries = async {
-                sleep(Duration::from_secs(seconds)).await;
-                Err::<(), _>(ServerError::new(error.clone()))
-            };
-            let response = move || async move {
+    /// A pool whose server does what the text says.
+    struct Server(&'static str);
+
+    #[async_trait]
+    impl Pool for Server {
+        fn has_connections(&self) -> bool {
+            self.0 != "has an empty pool"
+        }
+
+        async fn ping(&self, _: Duration) -> Result<(), ServerError> {
+            pending().await
+        }
+
+        fn login(&self) -> Option<Login> {
+            let server = self.0;
+            let login = async move {
                 match server {
                     "responds" => Ok(()),
                     "is slow" => {
                         sleep(Duration::from_secs(4)).await;
                         Ok(())
                     }
-                    "is full" => Err(ServerError::new(TooManyConnections)),
-                    "is down" => Err(ServerError::new(Refused)),
+                    "is full" => Err(ServerError::new(ErrorKind::TooManyConnections)),
+                    "is down" => Err(ServerError::new(ErrorKind::Refused)),
                     _ => pending().await,
                 }
             };
-            let ping = || (server != "no pool").then(|| Box::pin(response()) as Ping);
-            let result = diagnose_pool(start + Duration::from_secs(6), queries, ping).await;
-            let found = (result.unwrap_err(), (clock::instant() - start).as_secs());
-            let found = (found.0.kind(), found.1);
-            assert_eq!(found, (&expected, ends_at), "{error:?} {server}");
+            (server != "has no login").then(|| Box::pin(login) as Login)
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pool_is_full_only_if_it_has_connections_and_the_server_responds() {
+        use ErrorKind::{Refused, TimedOut, TooManyConnections as Limit};
+        use Stage::{Connect, Pool, Query};
+        // The queries fail after some seconds. The deadline is at 6 s. `None` is a full pool.
+        for (seconds, error, server, expected, ends_at) in [
+            (6, TimedOut(Pool), "responds", None, 6),
+            (0, TimedOut(Pool), "responds", None, 0),
+            (6, TimedOut(Pool), "is slow", None, 6),
+            (1, TimedOut(Pool), "is slow", None, 5),
+            (6, TimedOut(Pool), "is full", None, 6),
+            (0, Limit, "is full", None, 0),
+            (6, TimedOut(Connect), "responds", None, 6),
+            (6, TimedOut(Pool), "has no login", None, 6),
+            (
+                6,
+                TimedOut(Connect),
+                "has no login",
+                Some(TimedOut(Connect)),
+                6,
+            ),
+            (0, Limit, "has an empty pool", Some(Limit), 0),
+            (
+                6,
+                TimedOut(Pool),
+                "has an empty pool",
+                Some(TimedOut(Pool)),
+                6,
+            ),
+            (6, TimedOut(Pool), "is down", Some(Refused), 6),
+            (6, TimedOut(Pool), "hangs", Some(TimedOut(Connect)), 6),
+            (1, TimedOut(Pool), "hangs", Some(TimedOut(Connect)), 6),
+            (1, TimedOut(Connect), "hangs", Some(TimedOut(Connect)), 1),
+            (6, TimedOut(Query), "responds", Some(TimedOut(Query)), 6),
+        ] {
+            let start = clock::instant();
+            let queries = async {
+                sleep(Duration::from_secs(seconds)).await;
+                Err::<(), _>(ServerError::new(error.clone()))
+            };
+            let deadline = start + Duration::from_secs(6);
+            let found = match diagnose(&Server(server), deadline, queries)
+                .await
+                .unwrap_err()
+            {
+                Failure::PoolFull(_) => None,
+                Failure::Other(error) => Some(error.kind().clone()),
+            };
+            let elapsed = (clock::instant() - start).as_secs();
+            assert_eq!((found, elapsed), (expected, ends_at), "{error:?} {server}");
         }
     }
 }

@@ -4,14 +4,14 @@ use std::error::Error as _;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
-use std::sync::{Once, OnceLock};
-use std::time::Instant;
+use std::sync::{Arc, Once, OnceLock};
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use futures_util::FutureExt as _;
 use health_checks::InvalidSettings;
 use health_checks::server::{
-    ErrorKind, IdleConnections, Ping, Resolver, ServerError, Stage, connect_to_any, timed,
+    self, ErrorKind, IdleConnections, Login, Resolver, ServerError, Stage, connect_to_any, timed,
     with_connection, within,
 };
 use health_checks::tls::install_provider;
@@ -24,10 +24,10 @@ use super::{ConnectionSource, Executor, Keep, Response, ResultSet, TextRow, clas
 
 impl From<Pool> for ConnectionSource {
     fn from(pool: Pool) -> Self {
-        Self(Box::new(SharedPool {
+        Self(Box::new(Arc::new(SharedPool {
             pool,
             opts: OnceLock::new(),
-        }))
+        })))
     }
 }
 
@@ -85,34 +85,63 @@ struct SharedPool {
     opts: OnceLock<Opts>,
 }
 
-#[async_trait]
-impl Executor for SharedPool {
-    async fn query(&self, sql: &str, deadline: Instant, keep: Keep) -> Response {
-        let connection = within(deadline, Stage::Pool, self.pool.get_conn()).await?;
-        let connection = connection.map_err(server_error)?;
+impl SharedPool {
+    async fn acquire(&self) -> Result<Conn, ServerError> {
+        let connection = self.pool.get_conn().await.map_err(server_error)?;
         self.opts.get_or_init(|| connection.opts().clone());
-        let query = with_connection(
-            connection,
-            close,
-            async |connection: &mut Conn| send(connection, sql).await,
-            keep,
-        );
-        within(deadline, Stage::Query, query).await?
+        Ok(connection)
+    }
+}
+
+#[async_trait]
+impl Executor for Arc<SharedPool> {
+    async fn query(&self, sql: &str, deadline: Instant, keep: Keep) -> Response {
+        let connection = within(deadline, Stage::Pool, self.acquire()).await??;
+        query_on(connection, sql, deadline, keep).await
     }
 
-    fn ping(&self) -> Option<Ping> {
-        let in_use = self
-            .pool
-            .metrics()
-            .connections_in_use
-            .load(Ordering::Relaxed);
-        let opts = (in_use > 0).then(|| self.opts.get().cloned())?;
+    fn pool(&self) -> Option<Arc<dyn server::Pool>> {
+        Some(self.clone())
+    }
+}
+
+#[async_trait]
+impl server::Pool for SharedPool {
+    fn has_connections(&self) -> bool {
+        let metrics = self.pool.metrics();
+        // Between two users a connection is not in use, but being reset. The total includes those, and also the
+        // connections that are being opened. Only a login can tell the two apart.
+        let count = match self.opts.get() {
+            Some(_) => &metrics.connection_count,
+            None => &metrics.connections_in_use,
+        };
+        count.load(Ordering::Relaxed) > 0
+    }
+
+    async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
+        let connection = self.acquire().await?;
+        let query = query_on(connection, "SELECT 1", server::now() + timeout, |_| true);
+        query.await.map(drop)
+    }
+
+    fn login(&self) -> Option<Login> {
+        let opts = self.opts.get()?.clone();
         Some(Box::pin(async move {
-            let opts = opts.ok_or_else(|| ServerError::new(ErrorKind::TimedOut(Stage::Pool)))?;
             let connection = Conn::new(opts).await.map_err(server_error)?;
             send(&mut session(connection), "SELECT 1").await.map(drop)
         }))
     }
+}
+
+/// Sends `sql` on a connection of a pool. Closes it if there is no response by `deadline`, or if `keep` rejects the response.
+async fn query_on(connection: Conn, sql: &str, deadline: Instant, keep: Keep) -> Response {
+    let query = with_connection(
+        connection,
+        close,
+        async |connection: &mut Conn| send(connection, sql).await,
+        keep,
+    );
+    within(deadline, Stage::Query, query).await?
 }
 
 /// The first poll sends `COM_QUIT`, and marks the connection as closed, so that its pool discards it.

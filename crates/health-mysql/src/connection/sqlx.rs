@@ -1,13 +1,14 @@
 //! A pool of `sqlx`. Compiled once for each version.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, Ping};
+use health_checks::server::{ErrorKind, Pool};
 
-use super::version;
+use super::version::SharedPool;
 use super::version::sqlx::error::DatabaseError;
-use super::version::sqlx::mysql::{MySqlDatabaseError, MySqlPool, MySqlRow};
+use super::version::sqlx::mysql::{MySql, MySqlDatabaseError, MySqlPool, MySqlRow};
 use super::version::sqlx::{Column as _, Row as _};
 use crate::connection::{
     ConnectionSource, Executor, Keep, Response, ResultSet, TextRow, classify_code,
@@ -15,22 +16,22 @@ use crate::connection::{
 
 impl From<MySqlPool> for ConnectionSource {
     fn from(pool: MySqlPool) -> Self {
-        Self(Box::new(pool))
+        Self(Box::new(Arc::new(SharedPool::new(pool, classify))))
     }
 }
 
 #[async_trait]
-impl Executor for MySqlPool {
+impl Executor for Arc<SharedPool<MySql>> {
     async fn query(&self, sql: &str, deadline: Instant, keep: Keep) -> Response {
         let parse = |rows: Vec<MySqlRow>, latency_ms| ResultSet {
             rows: rows.iter().map(row).collect(),
             latency_ms,
         };
-        version::query_and_keep_if(self, sql, deadline, classify, parse, keep).await
+        self.query_and_keep_if(sql, deadline, parse, keep).await
     }
 
-    fn ping(&self) -> Option<Ping> {
-        version::ping(self, classify)
+    fn pool(&self) -> Option<Arc<dyn Pool>> {
+        Some(self.clone())
     }
 }
 

@@ -20,3 +20,4 @@ mod pools;
 mod port_checks;
 mod tls;
 mod topology;
+mod traffic;

@@ -22,7 +22,7 @@ pub(super) async fn exhausted_and_closed(server: &Server) {
     let pool = pool(&address, 1);
     let taken = pool.get_conn().await.unwrap();
     let check = watch(MysqlCheck::new(pool.clone()));
-    // The check does not know the server before the pool has lent it a connection.
+    // A pool that has never served the check is not busy.
     let state = check.run_until(EXHAUSTED, |state| failed_with(state, EXHAUSTED));
     assert_eq!(state.await.cause(), Cause::Timeout);
     drop(taken);
@@ -31,8 +31,9 @@ pub(super) async fn exhausted_and_closed(server: &Server) {
     closed(check).await;
 
     let pool = sqlx(&address, 1);
-    let taken = pool.acquire().await.unwrap();
     let check = watch(MysqlCheck::new(pool.clone()));
+    check.run_until("a response", CheckState::is_healthy).await;
+    let taken = pool.acquire().await.unwrap();
     let words = "mysql responds, but the pool has no free connection";
     check
         .run_until(words, |state| state.message() == words)
@@ -53,21 +54,19 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
         .unwrap();
     let address = address("app", server.port);
     let (native, new, old) = (pool(&address, 1), sqlx(&address, 1), sqlx08(&address, 1));
-    let check = std::sync::Arc::new(MysqlCheck::new(native.clone()));
-    // The first connection tells the check where the server is.
-    let registration = || health_core::Registration::new("mysql", check.clone());
-    assert!(result(registration()).await.is_healthy());
-    let _taken = (
-        native.get_conn().await.unwrap(),
-        new.acquire().await.unwrap(),
-        old.acquire().await.unwrap(),
-    );
     let checks = [
-        registration(),
-        MysqlCheck::new(new).into(),
-        MysqlCheck::new(old).into(),
+        MysqlCheck::new(native.clone()).into(),
+        MysqlCheck::new(new.clone()).into(),
+        MysqlCheck::new(old.clone()).into(),
     ];
-    only_an_outage_fails_full_pools(&mut server, checks, async {
+    let fill = async {
+        (
+            native.get_conn().await.unwrap(),
+            new.acquire().await.unwrap(),
+            old.acquire().await.unwrap(),
+        )
+    };
+    only_an_outage_fails_full_pools(&mut server, checks, fill, async {
         // MariaDB refuses every login at this limit.
         let limit = "ALTER USER app@'%' WITH MAX_USER_CONNECTIONS -1";
         admin.query_drop(limit).await.unwrap();

@@ -1,11 +1,12 @@
 //! Queries through a pool of `deadpool-postgres`.
 
-use std::time::Instant;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use deadpool::managed::Manager as _;
 use deadpool_postgres::{ClientWrapper, Object, Pool, PoolError, TimeoutType};
-use health_checks::server::{ErrorKind, Ping, ServerError, Stage, with_connection, within};
+use health_checks::server::{self, ErrorKind, Login, ServerError, Stage, with_connection, within};
 use tokio::time::timeout_at;
 use tokio_postgres::Client;
 
@@ -27,22 +28,46 @@ impl Executor for Pool {
             let stage = if is_full { Stage::Pool } else { Stage::Connect };
             return Err(ServerError::new(ErrorKind::TimedOut(stage)));
         };
-        let query = with_connection(
-            connection.map_err(pool_error)?,
-            |connection| drop(Object::take(connection)),
-            async |connection: &mut Object| send(connection, sql).await,
-            |result| !target.is_missed(result),
-        );
-        within(deadline, Stage::Query, query).await?
+        query_on(connection.map_err(pool_error)?, sql, target, deadline).await
     }
 
-    fn ping(&self) -> Option<Ping> {
-        let pool = (self.status().size > 0).then(|| self.clone())?;
+    fn pool(&self) -> Option<Arc<dyn server::Pool>> {
+        Some(Arc::new(SharedPool(self.clone())))
+    }
+}
+
+struct SharedPool(Pool);
+
+#[async_trait]
+impl server::Pool for SharedPool {
+    fn has_connections(&self) -> bool {
+        self.0.status().size > 0
+    }
+
+    async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
+        let connection = self.0.get().await.map_err(pool_error)?;
+        let query = query_on(connection, PING, Target::Any, server::now() + timeout);
+        query.await.map(drop)
+    }
+
+    fn login(&self) -> Option<Login> {
+        let pool = self.0.clone();
         Some(Box::pin(async move {
             let client = open(&pool).await?;
             send(&client, PING).await.map(drop)
         }))
     }
+}
+
+/// Sends `sql`. Closes the connection if there is no response by `deadline`, or if the response misses `target`.
+async fn query_on(connection: Object, sql: &str, target: Target, deadline: Instant) -> Response {
+    let query = with_connection(
+        connection,
+        |connection| drop(Object::take(connection)),
+        async |connection: &mut Object| send(connection, sql).await,
+        |result| !target.is_missed(result),
+    );
+    within(deadline, Stage::Query, query).await?
 }
 
 /// Opens a connection that does not belong to the pool.

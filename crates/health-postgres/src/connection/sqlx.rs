@@ -1,33 +1,35 @@
 //! Queries through a pool of `sqlx`. Compiled once for each version.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, Ping};
+use health_checks::server::{ErrorKind, Pool};
 
-use super::version;
 use super::version::sqlx::Row as _;
 use super::version::sqlx::error::DatabaseError;
-use super::version::sqlx::postgres::{PgPool, PgRow};
+use super::version::sqlx::postgres::{PgPool, PgRow, Postgres};
+use super::version::{self, SharedPool};
 use crate::connection::{
     ConnectionSource, Executor, Response, ResultSet, Target, TextRow, classify_sqlstate,
 };
 
 impl From<PgPool> for ConnectionSource {
     fn from(pool: PgPool) -> Self {
-        Self(Box::new(pool))
+        Self(Box::new(Arc::new(SharedPool::new(pool, classify))))
     }
 }
 
 #[async_trait]
-impl Executor for PgPool {
+impl Executor for Arc<SharedPool<Postgres>> {
     async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
         let keep = |result: &_| !target.is_missed(result);
-        version::query_and_keep_if(self, sql, deadline, classify, result_set, keep).await
+        self.query_and_keep_if(sql, deadline, result_set, keep)
+            .await
     }
 
-    fn ping(&self) -> Option<Ping> {
-        version::ping(self, classify)
+    fn pool(&self) -> Option<Arc<dyn Pool>> {
+        Some(self.clone())
     }
 }
 
@@ -56,11 +58,11 @@ mod connector {
 
     use health_checks::server::{ServerError, Stage, timed};
 
+    use super::version::raw_sql;
     use super::version::sqlx::{
         ConnectOptions as _, Connection as _, Error, Executor as _, PgConnection,
     };
-    use super::version::{self, raw_sql};
-    use super::{ErrorKind, PgPool, Response, Target, async_trait, classify, result_set};
+    use super::{ErrorKind, PgPool, Response, Target, async_trait, classify, result_set, version};
     use crate::connection::dedicated::{Connect, PostgresConnector, Session};
 
     /// A pool pauses for up to a fifth of this time between its attempts.

@@ -5,12 +5,13 @@ use std::net::Shutdown;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{CheckExt, CheckState, CheckStatus, model::Cause};
-use health_postgres::PostgresCheck;
+use health_core::{Check, CheckContext, CheckExt, CheckState, CheckStatus, model::Cause};
+use health_postgres::{ConnectionSource, PostgresCheck};
 use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::outage::{only_an_outage_fails_full_pools, suspend_until_timeout};
 use health_testkit::postgres::{self, address};
+use health_testkit::proxy::Proxy;
 use health_testkit::raw;
 use health_testkit::server::Server;
 
@@ -116,6 +117,9 @@ async fn exhausted_and_closed_pools(server: &Server) {
         watch(PostgresCheck::new(deadpool.clone())),
         watch(PostgresCheck::new(sqlx.clone())),
     ];
+    for check in &checks {
+        check.run_until("a response", CheckState::is_healthy).await;
+    }
     let taken = (deadpool.get().await.unwrap(), sqlx.acquire().await.unwrap());
     let words = "postgres responds, but the pool has no free connection";
     for check in &checks {
@@ -152,22 +156,22 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
     let impatient = impatient.acquire_timeout(Duration::from_millis(800));
     let sqlx_pools = [sqlx(&address, 1), impatient.connect_lazy(&address).unwrap()];
     let old = sqlx08(&address, 1);
-    let mut taken = (Vec::new(), Vec::new(), old.acquire().await.unwrap());
-    let mut checks = vec![PostgresCheck::new(old).into()];
-    for (deadpool, sqlx) in deadpools.into_iter().zip(sqlx_pools) {
-        taken.0.push(deadpool.get().await.unwrap());
-        taken.1.push(loop {
-            // On a busy machine the login may take longer than the pool waits.
-            if let Ok(connection) = sqlx.acquire().await {
-                break connection;
-            }
-        });
-        checks.extend([
-            PostgresCheck::new(deadpool).into(),
-            PostgresCheck::new(sqlx).into(),
-        ]);
-    }
-    only_an_outage_fails_full_pools(&mut server, checks, async {
+    let mut sources = vec![ConnectionSource::from(old.clone())];
+    sources.extend(deadpools.clone().map(ConnectionSource::from));
+    sources.extend(sqlx_pools.clone().map(ConnectionSource::from));
+    let checks = sources
+        .into_iter()
+        .map(|source| PostgresCheck::new(source).into());
+    let fill = async {
+        let mut taken = (Vec::new(), Vec::new(), old.acquire().await.unwrap());
+        for (deadpool, sqlx) in deadpools.iter().zip(&sqlx_pools) {
+            // A check may hold the connection for longer than these pools wait.
+            taken.0.push(until_ok(async || deadpool.get().await).await);
+            taken.1.push(until_ok(async || sqlx.acquire().await).await);
+        }
+        taken
+    };
+    only_an_outage_fails_full_pools(&mut server, checks, fill, async {
         run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
         // A pool without any connection serves no request.
         for empty in pools(&address, 1) {
@@ -176,6 +180,67 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
         }
     })
     .await;
+}
+
+async fn until_ok<T, E>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
+    loop {
+        match attempt().await {
+            Ok(value) => return value,
+            Err(_) => tokio::task::yield_now().await,
+        }
+    }
+}
+
+/// sqlx counts the connections that it is opening, so a single waiting query makes its pool look occupied.
+#[tokio::test]
+async fn a_replica_that_has_never_connected_is_not_busy() {
+    let server = postgres::start().await;
+    let admin = postgres::admin(server.port).await;
+    run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
+    let pool = sqlx(&address("app", server.port), 10);
+    let background = pool.clone();
+    tokio::spawn(async move { background.acquire().await });
+    let check = Monitored::start(PostgresCheck::new(pool).thresholds(1, 1));
+    for _ in 0..3 {
+        assert_failed_with(&*check.run_now().await, "too many connections for role");
+    }
+    check.stop().await;
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn a_leaked_pool_says_that_it_serves_nothing() {
+    let server = postgres::start().await;
+    let pool = sqlx(&address("app", server.port), 1);
+    let check = watch(PostgresCheck::new(pool.clone()).progress_timeout(Duration::from_secs(2)));
+    check.run_until("a response", CheckState::is_healthy).await;
+    let _leaked = pool.acquire().await.unwrap();
+    let words = "postgres responds, but the pool has served no query for 2 s";
+    check
+        .run_until(words, |state| failed_with(state, words))
+        .await;
+    check.stop().await;
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn a_run_logs_in_once_beside_a_full_pool() {
+    let server = postgres::start().await;
+    let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
+    let deadpool = deadpool(&address("app", port), 1);
+    let sqlx = sqlx(&address("app", port), 1);
+    let _taken = (deadpool.get().await.unwrap(), sqlx.acquire().await.unwrap());
+    for check in [PostgresCheck::new(deadpool), PostgresCheck::new(sqlx)] {
+        let before = proxy.accepted();
+        let cx = CheckContext::for_test(Duration::from_secs(3));
+        let outcome = check.check(&cx).await;
+        assert!(
+            outcome.message().contains("no free connection"),
+            "{outcome:?}"
+        );
+        assert_eq!(proxy.accepted() - before, 1);
+    }
+    postgres::end(server);
 }
 
 async fn killed(server: &mut Server) {

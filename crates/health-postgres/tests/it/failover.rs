@@ -12,11 +12,11 @@ use health_postgres::{ConnectionSource, PostgresCheck, PostgresStore};
 use health_testkit::assertions::assert_failed_with;
 use health_testkit::harness::Monitored;
 use health_testkit::postgres::{self, address};
+use health_testkit::proxy::Proxy;
 use health_testkit::raw;
 use health_testkit::server::PASSWORD;
 
 use crate::lag::wait_until_true;
-use crate::proxy::Proxy;
 use crate::{LOGINS, SHORT, pools, retry, run, stores};
 
 #[tokio::test]

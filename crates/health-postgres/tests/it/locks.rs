@@ -10,9 +10,9 @@ use health_postgres::{PostgresCheck, PostgresStore};
 use health_testkit::assertions::assert_failed_with;
 use health_testkit::harness::result;
 use health_testkit::postgres::{self, address};
+use health_testkit::proxy::Proxy;
 use tokio::time::timeout;
 
-use crate::proxy::Proxy;
 use crate::{LOGINS, SHORT, retry, run, stores};
 
 const LOCKED: &str = "waiting for a lock";

@@ -17,12 +17,12 @@ mod connection;
 mod failover;
 mod lag;
 mod locks;
-mod proxy;
 mod situations;
 mod slots;
 mod store;
 mod synchronous;
 mod tls;
+mod traffic;
 
 use std::time::Duration;
 

@@ -12,13 +12,13 @@ use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby};
 use health_testkit::harness::{WAIT_LIMIT, eventually};
 use health_testkit::lag::Routed;
 use health_testkit::postgres::{admin, admin_address, end, start, start_standby};
+use health_testkit::proxy::Proxy;
 use health_testkit::server::{PASSWORD, Server};
 use tokio::time::{Instant, sleep};
 
 use crate::lag::{
     STANDBY, primary_source, standby_source, start_streaming_standby, wait_until_true, write,
 };
-use crate::proxy::Proxy;
 use crate::{run, set};
 
 const INTERVAL: Duration = Duration::from_millis(50);

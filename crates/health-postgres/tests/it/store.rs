@@ -9,10 +9,10 @@ use health_cluster::{Store, StoreError, keys::LEADER};
 use health_postgres::PostgresStore;
 use health_testkit::cluster;
 use health_testkit::postgres::{self, address};
+use health_testkit::proxy::Proxy;
 use health_testkit::server::{PASSWORD, Server};
 use tokio::task::JoinSet;
 
-use crate::proxy::Proxy;
 use crate::{SHORT, deadpool, named_stores, retry, run, sqlx, stores};
 
 #[tokio::test(flavor = "multi_thread")]

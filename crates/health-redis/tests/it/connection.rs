@@ -13,6 +13,7 @@ use health_testkit::outage::only_an_outage_fails_full_pools;
 use health_testkit::server::{Server, free_port};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, InfoDict};
+use tokio::task::JoinSet;
 
 use crate::{connect, connection, execute, start, url};
 
@@ -93,22 +94,30 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
     let mut server = start(&[]);
     let mut admin = connection(&server).await;
     let (full, with_room, empty) = (pool(&server, 1), pool(&server, 2), pool(&server, 1));
-    let _taken = (full.get().await.unwrap(), with_room.get().await.unwrap());
     let checks = [
         RedisCheck::new(full.clone()).into(),
-        KeyValueCheck::new(RedisKeyValue::new(full)).into(),
+        KeyValueCheck::new(RedisKeyValue::new(full.clone())).into(),
     ];
-    only_an_outage_fails_full_pools(&mut server, checks, async {
-        let () = execute(&mut admin, "CONFIG SET maxclients 1").await;
-        assert_eq!(
-            result(RedisCheck::new(with_room.clone())).await.status(),
-            CheckStatus::Degraded
-        );
-        assert_eq!(
-            result(RedisCheck::new(empty)).await.status(),
-            CheckStatus::Unhealthy
-        );
-    })
+    // A scheduled run would open a second connection while the server still accepts it.
+    let refused = RedisCheck::new(with_room.clone()).interval(Duration::from_hours(1));
+    let refused = Monitored::start(refused.thresholds(1, 1));
+    refused
+        .run_until("a response", CheckState::is_healthy)
+        .await;
+    let take_all = async { (full.get().await.unwrap(), with_room.get().await.unwrap()) };
+    only_an_outage_fails_full_pools(
+        &mut server,
+        checks,
+        take_all,
+        Box::pin(async {
+            let () = execute(&mut admin, "CONFIG SET maxclients 1").await;
+            assert_eq!(refused.run_now().await.status(), CheckStatus::Degraded);
+            assert_eq!(
+                result(RedisCheck::new(empty)).await.status(),
+                CheckStatus::Unhealthy
+            );
+        }),
+    )
     .await;
 }
 
@@ -116,8 +125,11 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
 async fn a_busy_pool_recovers_and_a_closed_one_is_unhealthy() {
     let server = start(&[]);
     let pool = pool(&server, 1);
-    let taken = pool.get().await.unwrap();
     let monitored = Monitored::start(without_hysteresis(RedisCheck::new(pool.clone())));
+    monitored
+        .run_until("a response", CheckState::is_healthy)
+        .await;
+    let taken = pool.get().await.unwrap();
     let words = "redis responds, but the pool has no free connection";
     monitored
         .run_until(words, |state| state.message() == words)
@@ -129,6 +141,38 @@ async fn a_busy_pool_recovers_and_a_closed_one_is_unhealthy() {
     pool.close();
     assert_unhealthy(&*monitored.run_now().await, "the pool is closed");
     monitored.stop().await;
+}
+
+#[tokio::test]
+async fn a_leaked_pool_fails_the_key_value_check_and_a_busy_one_does_not() {
+    let server = start(&[]);
+    let pool = pool(&server, 1);
+    let store = RedisKeyValue::new(pool.clone()).progress_timeout(Duration::from_secs(6));
+    let check = KeyValueCheck::new(store).timeout(Duration::from_secs(1));
+    let check = Monitored::start(check);
+    check.run_until("a response", CheckState::is_healthy).await;
+    let leaked = pool.get().await.unwrap();
+    check
+        .run_until("busy", |state| state.status() == CheckStatus::Degraded)
+        .await;
+    check
+        .run_until("stuck", |state| state.status() == CheckStatus::Unhealthy)
+        .await;
+
+    // The connection is always taken, but changes hands. Each request waits for longer than a run does.
+    let mut requests = JoinSet::new();
+    for pool in [pool.clone(), pool.clone(), pool] {
+        requests.spawn(async move {
+            while let Ok(_connection) = pool.get().await {
+                tokio::time::sleep(Duration::from_millis(500)).await;
+            }
+        });
+    }
+    drop(leaked);
+    check
+        .run_until("busy", |state| state.status() == CheckStatus::Degraded)
+        .await;
+    check.stop().await;
 }
 
 #[tokio::test]

@@ -18,6 +18,7 @@ mod conformance;
 mod connection;
 mod lag;
 mod tls;
+mod traffic;
 
 use std::path::Path;
 use std::process::Command;
@@ -64,7 +65,11 @@ fn connect(server: &Server) -> RedisCheck {
 }
 
 async fn connection(server: &Server) -> MultiplexedConnection {
-    let client = Client::open(url(server)).unwrap();
+    connection_to(server.port).await
+}
+
+async fn connection_to(port: u16) -> MultiplexedConnection {
+    let client = Client::open(("127.0.0.1", port)).unwrap();
     let config = AsyncConnectionConfig::new()
         .set_connection_timeout(Some(WAIT_LIMIT))
         .set_response_timeout(Some(WAIT_LIMIT));

@@ -1,12 +1,15 @@
-//! The README's program through a SIGTERM, an outage, an overload and a memory leak, with real PostgreSQL.
+//! The README's program through a SIGTERM, an outage, an overload, a failover and a memory leak, with real PostgreSQL.
 
+use std::io::Write as _;
 use std::net::TcpStream;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
 use health_testkit::cgroup::Cgroup;
+use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::postgres;
+use health_testkit::proxy::Proxy;
 use health_testkit::server::{Server, free_port};
 
 use crate::examples::Example;
@@ -16,14 +19,14 @@ const README: &str = include_str!("../../../../README.md");
 
 /// Starts the program, and returns it with its address once it is ready.
 fn start(database: &Server) -> (Example, String) {
-    start_by(&mut Command::new(binary("readme")), database)
+    start_by(&mut Command::new(binary("readme")), database.port)
 }
 
-fn start_by(command: &mut Command, database: &Server) -> (Example, String) {
+fn start_by(command: &mut Command, database_port: u16) -> (Example, String) {
     let address = format!("127.0.0.1:{}", free_port());
     let service = Example::start(
         command
-            .env("DATABASE_URL", postgres::admin_address(database.port))
+            .env("DATABASE_URL", postgres::admin_address(database_port))
             .env("ADDRESS", &address),
     );
     until("the port", || TcpStream::connect(&address).is_ok());
@@ -92,6 +95,60 @@ async fn an_overload_only_degrades_it() {
 }
 
 #[tokio::test]
+async fn a_failover_that_silences_the_pool_fails_readiness() {
+    let database = postgres::start().await;
+    let admin = postgres::admin(database.port).await;
+    let (proxy, port) = Proxy::start(database.port, Duration::ZERO);
+    let (service, address) = start_by(&mut Command::new(binary("readme")), port);
+    // Each of the pool's 10 connections gets a query that waits for this lock.
+    admin
+        .batch_execute("SELECT pg_advisory_lock(1)")
+        .await
+        .unwrap();
+    let request = || {
+        let mut client = TcpStream::connect(&address).unwrap();
+        write!(client, "GET /locked HTTP/1.1\r\nHost: shop\r\n\r\n").unwrap();
+        client
+    };
+    let clients: Vec<_> = (0..10).map(|_| request()).collect();
+    let waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted";
+    let all_wait = async {
+        while admin
+            .query_one(waiting, &[])
+            .await
+            .unwrap()
+            .get::<_, i64>(0)
+            < 10
+        {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(WAIT_LIMIT, all_wait).await.unwrap();
+    proxy.blackhole_existing();
+    admin
+        .batch_execute("SELECT pg_advisory_unlock(1)")
+        .await
+        .unwrap();
+
+    until("the busy pool", || {
+        get(&address, "/health").1.contains("degraded")
+    });
+    // The check tolerates a minute, which is as long as `until` waits.
+    tokio::time::sleep(Duration::from_secs(45)).await;
+    until("503", || get(&address, "/readyz").0 == 503);
+    service.wait_for("postgres responds, but the pool has served no query for 60 s");
+    assert_eq!(get(&address, "/livez").0, 200);
+
+    proxy.close_blackholed();
+    until("readiness", || get(&address, "/readyz").0 == 200);
+    assert_eq!(get(&address, "/slow").1, "done");
+    drop(clients);
+    signal(&service.child, "INT");
+    service.assert_clean_exit();
+    postgres::end(database);
+}
+
+#[tokio::test]
 async fn a_leak_that_fills_the_container_exits_with_70() {
     const LIMIT_MIB: u64 = 256;
     let group = Cgroup::for_process(std::process::id());
@@ -102,7 +159,7 @@ async fn a_leak_that_fills_the_container_exits_with_70() {
     let mut command = Command::new("sh");
     command.args(["-c", r#"echo $$ > "$0" && exec "$1""#]);
     command.args([group.processes(), binary("readme")]);
-    let (service, address) = start_by(&mut command, &database);
+    let (service, address) = start_by(&mut command, database.port);
     // The program itself needs less than the remaining 5 %.
     for _ in 0..=LIMIT_MIB * 95 / 100 {
         assert_eq!(get(&address, "/leak").0, 200);

@@ -1,0 +1,52 @@
+//! The service's pool of `deadpool-redis`.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use deadpool::managed::Manager as _;
+use deadpool_redis::Connection;
+use health_checks::server::{self, Login, Pool, ServerError, Stage, with_connection, within};
+
+use crate::error::{extra_login_error, pool_error, server_error};
+
+#[derive(Clone)]
+pub(crate) struct SharedPool(pub(crate) deadpool_redis::Pool);
+
+impl SharedPool {
+    pub(crate) async fn acquire(&self) -> Result<Connection, ServerError> {
+        let connection = self.0.get().await;
+        connection.map_err(|error| pool_error(error, self.has_connections()))
+    }
+
+    /// Whether the pool has connections, and all are in use.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.has_connections() && self.0.status().available == 0
+    }
+}
+
+#[async_trait]
+impl Pool for SharedPool {
+    fn has_connections(&self) -> bool {
+        self.0.status().size > 0
+    }
+
+    async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
+        let query = with_connection(
+            self.acquire().await?,
+            |connection| drop(Connection::take(connection)),
+            async |connection: &mut Connection| redis::cmd("PING").exec_async(connection).await,
+            Result::is_ok,
+        );
+        let response = within(server::now() + timeout, Stage::Query, query).await?;
+        response.map_err(server_error)
+    }
+
+    fn login(&self) -> Option<Login> {
+        let pool = self.0.clone();
+        Some(Box::pin(async move {
+            let mut connection = pool.manager().create().await.map_err(extra_login_error)?;
+            let response = redis::cmd("PING").exec_async(&mut connection).await;
+            response.map_err(extra_login_error)
+        }))
+    }
+}
