@@ -1,28 +1,39 @@
 //! The check of a database file.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_checks::server::{self, ErrorKind, InFlight, ServerError, Stage, timed, within};
+use health_checks::server::{
+    self, ErrorKind, HumanDuration, InFlight, Progress, ServerError, Stage, timed, within,
+};
+use health_core::integration::lock;
 use health_core::{Check, CheckContext, Outcome, Registration};
 use sqlx::sqlite::SqliteConnectOptions;
-use sqlx::{ConnectOptions, Connection, Error, Executor, query_scalar};
+use sqlx::{ConnectOptions, Connection, Error, query_scalar};
 
 use crate::NAME;
-use crate::error::sqlite_error;
+use crate::error::{is_busy, sqlite_error};
 
 /// The longest that a run waits for the lock of another connection.
 const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Checks that a database file can be opened and read. Optionally it also checks that the file can be
-/// written, and that it is not damaged.
+/// Checks that a database file can be opened and read. Optionally it also checks that the file is not damaged.
+///
+/// | the file | status |
+/// |---|---|
+/// | is missing, cannot be read, or is not a database | unhealthy |
+/// | is locked against readers, as during an import without WAL | degraded; unhealthy after [a minute](Self::progress_timeout) |
+/// | has 0 bytes, which SQLite reads as a database without tables | degraded |
 ///
 /// Each run opens the file again, so it notices a file that was deleted or replaced. It never creates the file. The
 /// check is registered as `sqlite`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
 /// after 3 failures, and recovers after 2 successes. Its detail is `latency_ms`.
 ///
-/// Whether the disk has space left is checked by `DiskCheck` of `health-checks`.
+/// The check only reads, because taking the write lock would make the service's transactions fail. So it does not notice
+/// a stuck writer in WAL mode, where writers do not block readers. To check that the file's directory is writable and
+/// has space left, use `DiskCheck::require_writable` of `health-checks`.
 ///
 /// # Examples
 ///
@@ -32,7 +43,7 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// use health_sqlite::SqliteCheck;
 ///
-/// let shop = SqliteCheck::new("/var/lib/shop/shop.db").expect_writable().critical();
+/// let shop = SqliteCheck::new("/var/lib/shop/shop.db").critical();
 /// let damage = SqliteCheck::new("/var/lib/shop/shop.db")
 ///     .enable_quick_check()
 ///     .named("sqlite-damage")
@@ -45,35 +56,47 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 #[must_use = "a check does nothing until it is registered"]
 pub struct SqliteCheck {
     file: DatabaseFile,
-    in_flight: InFlight<Result<(), ServerError>>,
+    in_flight: InFlight<Result<FileState, ServerError>>,
+    progress: Mutex<Progress>,
 }
 
 #[derive(Clone, Debug)]
 struct DatabaseFile {
     path: PathBuf,
-    expect_writable: bool,
     quick_check: bool,
+}
+
+/// What a read has found.
+#[derive(Debug)]
+enum FileState {
+    Readable,
+    Empty,
+    Locked,
+    /// The first problem that `quick_check` has found.
+    Damaged(String),
 }
 
 impl SqliteCheck {
     /// Creates a check of the database in the file at `path`.
+    ///
+    /// Registration fails if `path` is empty or `:memory:`, for which SQLite would create a new database in each run.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self {
             file: DatabaseFile {
                 path: path.into(),
-                expect_writable: false,
                 quick_check: false,
             },
             in_flight: InFlight::default(),
+            progress: Mutex::default(),
         }
     }
 
-    /// Makes the check unhealthy unless a transaction can write. Use it for a database that the service writes to.
+    /// Sets how long every run may find the database locked before the check is unhealthy. The default is 60 s. Raise it
+    /// if the service locks out readers for longer than that.
     ///
-    /// The transaction is rolled back. It waits for a lock for half of the check's timeout, and at most 30 s. Like
-    /// every write, it needs a writable directory for its journal.
-    pub fn expect_writable(mut self) -> Self {
-        self.file.expect_writable = true;
+    /// Registration fails if it is zero.
+    pub fn progress_timeout(self, timeout: Duration) -> Self {
+        lock(&self.progress).timeout = timeout;
         self
     }
 
@@ -84,6 +107,31 @@ impl SqliteCheck {
     pub fn enable_quick_check(mut self) -> Self {
         self.file.quick_check = true;
         self
+    }
+
+    fn outcome(&self, state: FileState) -> Outcome {
+        match state {
+            FileState::Readable if self.file.quick_check => {
+                Outcome::healthy().with_message("sqlite is readable and undamaged")
+            }
+            FileState::Readable => Outcome::healthy().with_message("sqlite is readable"),
+            FileState::Empty => Outcome::degraded("the file of the sqlite database has 0 bytes"),
+            FileState::Locked => self.locked(),
+            FileState::Damaged(damage) => {
+                let error = ServerError::new(ErrorKind::Specific("found damage in the file"));
+                error.quoting(damage).outcome(NAME)
+            }
+        }
+    }
+
+    fn locked(&self) -> Outcome {
+        let progress = lock(&self.progress);
+        if progress.is_stuck(server::now()) {
+            let time = HumanDuration(progress.timeout);
+            Outcome::unhealthy(format!("the sqlite database has been locked for {time}"))
+        } else {
+            Outcome::degraded("the sqlite database is locked")
+        }
     }
 }
 
@@ -96,6 +144,7 @@ impl From<SqliteCheck> for Registration {
 #[async_trait]
 impl Check for SqliteCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
+        lock(&self.progress).record_query(server::now());
         let run = async {
             // While the disk hangs, each run would occupy another thread.
             self.in_flight.wait().await;
@@ -108,53 +157,57 @@ impl Check for SqliteCheck {
         };
         let examined = within(server::deadline(cx), Stage::Query, run).await;
         match examined.flatten() {
-            Ok(((), latency_ms)) => Outcome::healthy()
-                .with_message(self.file.healthy_message())
-                .detail("latency_ms", latency_ms),
+            Ok((state @ FileState::Locked, _)) => self.outcome(state),
+            Ok((state, latency_ms)) => {
+                lock(&self.progress).record_response();
+                self.outcome(state).detail("latency_ms", latency_ms)
+            }
             Err(error) => error.outcome(NAME),
         }
+    }
+
+    fn validate(&self) -> Result<(), String> {
+        if [Path::new(""), Path::new(":memory:")].contains(&self.file.path.as_path()) {
+            let path = self.file.path.display();
+            return Err(format!(
+                "invalid path \"{path}\": expected the path of a database file"
+            ));
+        }
+        lock(&self.progress).validate()
     }
 }
 
 impl DatabaseFile {
-    async fn examine(&self, busy_timeout: Duration) -> Result<(), ServerError> {
-        let Some(damage) = self.query(busy_timeout).await.map_err(sqlite_error)? else {
-            return Ok(());
-        };
-        Err(ServerError::new(ErrorKind::Specific("found damage in the file")).quoting(damage))
+    async fn examine(&self, busy_timeout: Duration) -> Result<FileState, ServerError> {
+        match self.read(busy_timeout).await {
+            Err(error) if is_busy(&error) => Ok(FileState::Locked),
+            result => result.map_err(sqlite_error),
+        }
     }
 
-    /// Runs the queries of the check. Returns the first damage that `quick_check` finds.
-    async fn query(&self, busy_timeout: Duration) -> Result<Option<String>, Error> {
+    /// Only SQLite may open the file: closing any other descriptor of it would release all locks of the process.
+    async fn read(&self, busy_timeout: Duration) -> Result<FileState, Error> {
         let options = SqliteConnectOptions::new()
             .filename(&self.path)
-            .read_only(!self.expect_writable)
+            .read_only(true)
             .busy_timeout(busy_timeout)
             .disable_statement_logging();
         let mut connection = options.connect().await?;
-        let tables = query_scalar::<_, i64>("SELECT count(*) FROM sqlite_master");
-        tables.fetch_one(&mut connection).await?;
-        if self.expect_writable {
-            let mut transaction = connection.begin_with("BEGIN IMMEDIATE").await?;
-            // On a read-only file `BEGIN IMMEDIATE` succeeds, and only a write fails.
-            transaction.execute("PRAGMA user_version = 0").await?;
-            transaction.rollback().await?;
-        }
-        let mut damage = None;
-        if self.quick_check {
+        // One statement, so that the run waits for a lock only once.
+        let pages =
+            "SELECT page_count FROM pragma_page_count, (SELECT count(*) FROM sqlite_master)";
+        let pages: i64 = query_scalar(pages).fetch_one(&mut connection).await?;
+        let mut state = FileState::Readable;
+        if pages == 0 {
+            state = FileState::Empty;
+        } else if self.quick_check {
             let search = query_scalar::<_, String>("PRAGMA quick_check(1)");
-            damage = Some(search.fetch_one(&mut connection).await?).filter(|found| found != "ok");
+            let found = search.fetch_one(&mut connection).await?;
+            if found != "ok" {
+                state = FileState::Damaged(found);
+            }
         }
         connection.close().await?;
-        Ok(damage)
-    }
-
-    fn healthy_message(&self) -> &'static str {
-        match (self.expect_writable, self.quick_check) {
-            (false, false) => "sqlite is readable",
-            (true, false) => "sqlite is readable and writable",
-            (false, true) => "sqlite is readable and undamaged",
-            (true, true) => "sqlite is readable, writable and undamaged",
-        }
+        Ok(state)
     }
 }

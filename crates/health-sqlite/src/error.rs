@@ -14,7 +14,6 @@ pub(crate) fn sqlite_error(error: Error) -> ServerError {
 }
 
 /// Whether another connection has the lock that is needed.
-#[cfg(feature = "cluster")]
 pub(crate) fn is_busy(error: &Error) -> bool {
     matches!(code(error), Some(5 | 6))
 }
@@ -34,7 +33,6 @@ pub(crate) fn is_missing_table(error: &Error) -> bool {
 }
 
 /// The [primary result code](https://www.sqlite.org/rescode.html), which is the low byte.
-#[cfg(feature = "cluster")]
 fn code(error: &Error) -> Option<u32> {
     let code: u32 = error.as_database_error()?.code()?.parse().ok()?;
     Some(code & 0xff)

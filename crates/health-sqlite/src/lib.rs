@@ -5,7 +5,7 @@
 //! use health_core::CheckExt;
 //! use health_sqlite::SqliteCheck;
 //!
-//! health.register(SqliteCheck::new("/var/lib/shop/shop.db").expect_writable().critical())
+//! health.register(SqliteCheck::new("/var/lib/shop/shop.db").critical())
 //! # }
 //! ```
 //!

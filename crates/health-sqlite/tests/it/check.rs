@@ -1,14 +1,16 @@
 //! The check of a file in every state.
 
 use std::io::{Seek, SeekFrom, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
-use health_core::{CheckExt, CheckState};
+use health_core::{Check, CheckContext, CheckExt, CheckState, CheckStatus, Health, Status};
 use health_sqlite::SqliteCheck;
 use health_testkit::conformance;
 use health_testkit::harness::{
-    Monitored, alone, alone_with_mounts, block_on, leaks_nothing, result, run_command,
+    Monitored, alone_with_mounts, block_on, pass, result, run_command, until,
 };
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{ConnectOptions, Connection, raw_sql};
@@ -43,47 +45,82 @@ fn the_check_conforms_and_leaks_nothing() {
     );
 }
 
-#[test]
-fn write_transactions_leak_nothing() {
-    alone("check::write_transactions_leak_nothing", || {
-        let runtime = tokio::runtime::Runtime::new().unwrap();
-        runtime.block_on(async {
-            let directory = TempDir::new().unwrap();
-            let path = directory.path().join("shop.db");
-            let service = database(&path).await;
-            leaks_nothing(SqliteCheck::new(&path).expect_writable()).await;
-            drop(service);
-        });
-    });
-}
-
 /// The file is on a read-only mount, because permissions do not stop root.
 #[test]
-fn a_read_only_file_is_not_writable() {
-    alone_with_mounts("check::a_read_only_file_is_not_writable", || {
+fn a_read_only_file_is_readable() {
+    alone_with_mounts("check::a_read_only_file_is_readable", || {
         block_on(async {
             let directory = TempDir::new().unwrap();
             let path = directory.path().join("shop.db");
             database(&path).await.close().await.unwrap();
-            let writable = || SqliteCheck::new(&path).expect_writable();
-            let content = std::fs::read(&path).unwrap();
-            assert_state(&*result(writable()).await, true, "writable");
-            assert!(
-                std::fs::read(&path).unwrap() == content,
-                "the check changed the file"
-            );
-
             run_command(
                 Command::new("mount")
                     .args(["--bind", "-r"])
                     .args([&path, &path]),
             );
             let read = result(SqliteCheck::new(&path)).await;
-            let write = result(writable()).await;
             run_command(Command::new("umount").arg("--lazy").arg(&path));
             assert_state(&read, true, "readable");
-            assert_state(&write, false, "attempt to write a readonly database");
         });
+    });
+}
+
+#[test]
+fn invalid_options_fail_the_registration() {
+    for (check, words) in [
+        (SqliteCheck::new(""), "invalid path \"\""),
+        (SqliteCheck::new(":memory:"), "invalid path \":memory:\""),
+        (
+            SqliteCheck::new("shop.db").progress_timeout(Duration::ZERO),
+            "invalid progress_timeout",
+        ),
+    ] {
+        let error = Health::new().register(check).unwrap_err().to_string();
+        assert!(error.contains(words), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_lock_is_degraded_until_it_has_lasted_for_a_minute() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("shop.db");
+    let mut service = database(&path).await;
+    let check = SqliteCheck::new(&path);
+    let run = async || {
+        let cx = CheckContext::for_test(Duration::from_secs(2));
+        let outcome = check.check(&cx).await;
+        (outcome.status(), outcome.message().to_owned())
+    };
+    let locked = (Status::Degraded, "the sqlite database is locked".into());
+    let stuck = "the sqlite database has been locked for 60 s";
+
+    // The second import has a minute of its own.
+    for _ in 0..2 {
+        let import = service.begin_with("BEGIN EXCLUSIVE").await.unwrap();
+        assert_eq!(run().await, locked);
+        pass(Duration::from_secs(25)).await;
+        assert_eq!(run().await, locked);
+        pass(Duration::from_secs(35)).await;
+        assert_eq!(run().await, (Status::Unhealthy, stuck.into()));
+        import.commit().await.unwrap();
+        assert_eq!(run().await.0, Status::Healthy);
+    }
+}
+
+/// Closing any descriptor of the file would release the locks of the whole process.
+#[tokio::test]
+async fn a_run_leaves_the_lock_of_the_service_in_place() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("shop.db");
+    let mut service = database(&path).await;
+    let _transaction = service.begin_with("BEGIN IMMEDIATE").await.unwrap();
+    assert_state(&*result(SqliteCheck::new(&path)).await, true, "readable");
+    let inode = format!(":{} ", std::fs::metadata(&path).unwrap().ino());
+    let is_write_lock = |line: &str| line.contains("WRITE") && line.contains(&inode);
+    // The kernel may skip a line while other locks come and go.
+    until("the write lock", || {
+        let locks = std::fs::read_to_string("/proc/locks").unwrap();
+        locks.lines().any(is_write_lock)
     });
 }
 
@@ -91,11 +128,7 @@ fn a_read_only_file_is_not_writable() {
 async fn a_file_in_every_state() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("shop.db");
-    let all = || {
-        SqliteCheck::new(&path)
-            .expect_writable()
-            .enable_quick_check()
-    };
+    let all = || SqliteCheck::new(&path).enable_quick_check();
 
     let missing = "sqlite responded with error 14: unable to open database file";
     assert_state(&*result(SqliteCheck::new(&path)).await, false, missing);
@@ -104,14 +137,12 @@ async fn a_file_in_every_state() {
 
     let mut service = database(&path).await;
     let monitored = Monitored::start(all().thresholds(1, 1));
-    let healthy_message = "readable, writable and undamaged";
+    let healthy_message = "readable and undamaged";
     assert_state(&*monitored.run_now().await, true, healthy_message);
 
     let transaction = service.begin_with("BEGIN IMMEDIATE").await.unwrap();
-    assert_state(&*result(SqliteCheck::new(&path)).await, true, "readable");
-    assert_state(&*monitored.run_now().await, false, "is locked");
-    transaction.rollback().await.unwrap();
     assert_state(&*monitored.run_now().await, true, healthy_message);
+    transaction.rollback().await.unwrap();
     service.close().await.unwrap();
 
     let mut file = std::fs::File::options().write(true).open(&path).unwrap();
@@ -122,6 +153,10 @@ async fn a_file_in_every_state() {
 
     std::fs::write(&path, "a note, and no database, but long enough").unwrap();
     assert_state(&*monitored.run_now().await, false, "file is not a database");
+    std::fs::write(&path, "").unwrap();
+    let empty = monitored.run_now().await;
+    assert_eq!(empty.status(), CheckStatus::Degraded, "{empty:?}");
+    assert_state(&empty, false, "has 0 bytes");
     std::fs::remove_file(&path).unwrap();
     assert_state(&*monitored.run_now().await, false, missing);
     monitored.stop().await;
