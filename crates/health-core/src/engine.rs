@@ -89,9 +89,14 @@ impl Engine {
     /// Carries out what is due. The driver calls this before each other step.
     pub(crate) fn catch_up(&mut self, now: Now) {
         if self.next_due <= now.mono {
+            // Timeouts come first. Otherwise a late call would announce a check that hangs as unknown, and liveness
+            // as recovered.
+            let timed_out = self.time_out_overdue_runs(now);
             self.update_checks(now);
             self.recompute(now);
-            self.abandon_overdue_runs(now);
+            for index in timed_out {
+                self.announce_result(index, now);
+            }
         }
     }
 

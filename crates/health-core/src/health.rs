@@ -179,6 +179,8 @@ impl Health {
     /// If a run is in progress, this waits for it; callers share one run. For a reporter this returns the
     /// latest state. Waits at most the check's timeout plus 1 s. Cancel safe: the run continues.
     ///
+    /// While a run blocks its thread past its timeout, the next result is that run's next timeout.
+    ///
     /// # Errors
     ///
     /// Fails if the check is unknown or disabled, the node is not running, or no result arrives in time. A failing

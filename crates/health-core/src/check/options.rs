@@ -104,7 +104,8 @@ pub trait CheckExt: Into<Registration> {
     /// [`thresholds`](Self::thresholds) cost seconds and not intervals; 2 s by default, or the
     /// interval if that is shorter. Each pause is up to a quarter shorter, so that replicas do
     /// not run at the same time, and never shorter than [`min_interval`](Self::min_interval). A run
-    /// that hangs takes its timeout in addition.
+    /// that hangs takes its timeout in addition. An async run that blocks its thread cannot be
+    /// repeated, and [times out](Self::timeout) once in each interval.
     ///
     /// By default a check that counts for liveness is not repeated quickly: it has time to
     /// recover before a restart. To disable the repetition for any check, set it to the check's
@@ -114,6 +115,9 @@ pub trait CheckExt: Into<Registration> {
     }
 
     /// Limits the time of one run. A run that takes longer is dropped, and counts as unhealthy. The default is 5 s.
+    ///
+    /// A run that blocks its thread cannot be dropped. It counts as another timeout in each
+    /// [`interval`](Self::interval) until it returns, and its late result is ignored.
     fn timeout(self, timeout: Duration) -> Registration {
         edit(self, |spec| spec.timeout = timeout)
     }

@@ -113,8 +113,10 @@ impl Engine {
         if let Some(entry) = entry.filter(|entry| entry.enabled && self.node.checks_started) {
             let is_running = self.node.lifecycle != Lifecycle::Starting;
             entry.expect_result(is_running && !replaces_failure, now.mono);
-            let seed = self.seed ^ entry.key.0;
-            entry.schedule.plan_first_run(&entry.spec, seed, now.mono);
+            if self.node.lifecycle != Lifecycle::Stopped {
+                let seed = self.seed ^ entry.key.0;
+                entry.schedule.plan_first_run(&entry.spec, seed, now.mono);
+            }
         }
     }
 

@@ -74,7 +74,7 @@ impl Engine {
         let Some((_, entry)) = self.by_key(key) else {
             return NextStep::Exit;
         };
-        // A check that was disabled during the run has no result. Enabling it plans its first run.
+        // A check that was disabled during the run may have no result. Enabling it plans its first run.
         if entry.has_result() {
             let schedule = &mut entry.schedule;
             schedule.plan_next_run(&entry.spec, entry.hysteresis, seed, run.began, now.mono);
@@ -86,22 +86,28 @@ impl Engine {
         }
     }
 
-    /// Reports the timeouts of runs whose tasks are blocked and cannot report them.
-    pub(super) fn abandon_overdue_runs(&mut self, now: Now) {
-        let mut overdue = Vec::new();
-        for entry in &mut self.checks {
-            if entry.schedule.overdue_at() <= now.mono
-                && let Some(run) = &mut entry.schedule.run
-            {
-                run.is_abandoned = true;
-                overdue.push((entry.key, *run));
-            }
-        }
-        for (key, run) in overdue {
-            let message = format!("no result within {:?}", run.deadline.since(run.began));
+    /// Records a timeout for each run whose task is blocked and cannot report it. Returns the indices of their checks.
+    pub(super) fn time_out_overdue_runs(&mut self, now: Now) -> Vec<usize> {
+        let mut timed_out = Vec::new();
+        for (index, entry) in self.checks.iter_mut().enumerate() {
+            let Some(run) = entry.schedule.time_out_run(&entry.spec, now.mono) else {
+                continue;
+            };
+            let elapsed = now.mono.since(run.began);
+            let timeout = entry.spec.timeout;
+            let message = if run.is_abandoned {
+                let seconds = elapsed.as_secs();
+                format!("no result within {timeout:?}; still running after {seconds} s")
+            } else {
+                format!("no result within {timeout:?}")
+            };
             let result = Sanitized::trusted(Status::Unhealthy, Cause::Timeout, message);
-            self.record(key, result, Some(now.mono.since(run.began)), None, now);
+            // Thresholds must not keep a status whose result is too old.
+            entry.expire(now.mono);
+            entry.record(result, Some(elapsed), None, now);
+            timed_out.push(index);
         }
+        timed_out
     }
 
     fn record(

@@ -47,7 +47,8 @@ pub(super) struct Schedule {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Run {
     pub(super) began: Moment,
-    pub(super) deadline: Moment,
+    /// When the engine records its next timeout, unless it has returned.
+    overdue_at: Moment,
     /// Whether its result will be dropped.
     pub(super) is_abandoned: bool,
 }
@@ -69,6 +70,11 @@ impl Schedule {
     pub(super) fn plan_first_run(&mut self, spec: &Spec, seed: u64, now: Moment) {
         let jitter = jitter(seed, self.started_runs, spec.jitter);
         self.starts_at = now.after(spec.initial_delay).after(jitter);
+        // A run from before the check was disabled may still hang. It times out in place of the first one.
+        if let Some(run) = &mut self.run {
+            let deadline = now.after(spec.initial_delay).after(spec.timeout);
+            run.overdue_at = deadline.after(TIMEOUT_GRACE);
+        }
     }
 
     /// Begins a run, and returns its deadline.
@@ -78,7 +84,7 @@ impl Schedule {
         self.started_runs += 1;
         self.run = Some(Run {
             began: now,
-            deadline,
+            overdue_at: deadline.after(TIMEOUT_GRACE),
             is_abandoned: false,
         });
         deadline
@@ -114,16 +120,28 @@ impl Schedule {
         self.starts_at = regular.min(repeated).max(began.after(spec.min_interval));
     }
 
-    /// When the run in progress counts as timed out, even if its task is blocked.
+    /// When the run in progress counts as a timeout next, even if its task is blocked.
     pub(super) fn overdue_at(&self) -> Moment {
-        let run = self.run.filter(|run| !run.is_abandoned);
-        run.map_or(Moment::NEVER, |run| run.deadline.after(TIMEOUT_GRACE))
+        self.run.map_or(Moment::NEVER, |run| run.overdue_at)
     }
 
-    /// Abandons the run in progress, and plans no other.
+    /// Abandons the run in progress if it is overdue, and returns it as it was before.
+    ///
+    /// The run is overdue again an interval from `now`. Missed intervals are skipped, so a suspension of the process
+    /// adds one timeout at most.
+    pub(super) fn time_out_run(&mut self, spec: &Spec, now: Moment) -> Option<Run> {
+        let run = self.run.as_mut().filter(|run| run.overdue_at <= now)?;
+        let before = *run;
+        run.is_abandoned = true;
+        run.overdue_at = now.after(spec.interval);
+        Some(before)
+    }
+
+    /// Abandons the run in progress without a timeout, and plans no other.
     pub(super) fn cancel(&mut self) {
         if let Some(run) = &mut self.run {
             run.is_abandoned = true;
+            run.overdue_at = Moment::NEVER;
         }
         self.starts_at = Moment::NEVER;
         self.is_requested = false;

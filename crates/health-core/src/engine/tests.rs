@@ -93,6 +93,24 @@ impl Engine {
         logged.collect()
     }
 
+    /// Runs the sweeper on time, up to `now`.
+    fn sweep_until(&mut self, now: Now) {
+        while self.next_due() <= now.mono {
+            let mono = self.next_due();
+            self.catch_up(Now { mono, ..now });
+        }
+    }
+
+    /// Adds a check that passes once, and whose second run begins at second 0 and does not return.
+    fn add_hanging_check(&mut self, spec: Spec) -> Key {
+        let key = self.add_check(spec);
+        assert!(self.starts_run(key, at(0)));
+        self.finish(key, result(Healthy), at(0));
+        self.run_now("lock").unwrap();
+        assert!(self.starts_run(key, at(0)));
+        key
+    }
+
     /// Takes one step per second on the reporter `part`: `h` healthy, `u` unhealthy, `s` stopping, `d` dropped,
     /// `b` a heartbeat, `-` disabled, `+` enabled, `!` the shutdown of the node, `.` nothing.
     fn play(&mut self, heartbeat: Option<u64>, steps: &str) {
@@ -252,6 +270,187 @@ fn a_request_joins_the_run_in_progress_unless_that_has_timed_out() {
         engine.finish(key, result(Healthy), at(second));
         assert_eq!(engine.starts_run(key, at(second)), runs_again, "{second}");
     }
+}
+
+/// A liveness check with an interval and a timeout of 2 s, whose results expire after 8 s.
+fn lock(down: u32) -> Spec {
+    let mut spec = live("lock");
+    spec.interval = secs(2);
+    spec.timeout = secs(2);
+    spec.thresholds.down = down;
+    spec
+}
+
+/// Plays a check whose run hangs, one step per second: `.` nothing, `z` the process is suspended, `r` the run returns
+/// healthy, `p` a new run passes, `?` a run is requested, `-` disabled, `+` enabled, `!` the node stops.
+///
+/// Compares the number of timeouts after each step, and liveness: `x` where it fails.
+fn assert_hang(down: u32, [steps, expected_timeouts, expected_liveness]: [&str; 3]) {
+    let mut engine = started();
+    let key = engine.add_hanging_check(lock(down));
+    let mut timeouts = String::new();
+    let mut liveness = String::new();
+    let mut was_suspended = false;
+    for (now, step) in (0..).map(at).zip(steps.chars()) {
+        match step {
+            'z' => {}
+            _ if was_suspended => engine.catch_up(now),
+            _ => engine.sweep_until(now),
+        }
+        was_suspended = step == 'z';
+        match step {
+            'r' | 'p' => {
+                assert_eq!(engine.starts_run(key, now), step == 'p', "{steps}");
+                engine.finish(key, result(Healthy), now);
+            }
+            '?' => drop(engine.run_now("lock").unwrap()),
+            '-' | '+' => engine.set_enabled("lock", step == '+', now).unwrap(),
+            '!' => engine.stop(now),
+            _ => {}
+        }
+        let results = engine.history("lock").unwrap().entries;
+        let timed_out = results.iter().filter(|run| run.cause == Cause::Timeout);
+        timeouts += &timed_out.count().to_string();
+        let is_alive = engine.verdict(Probe::Live).passing;
+        liveness.push(if is_alive { '.' } else { 'x' });
+    }
+    assert_eq!(timeouts, expected_timeouts, "{steps}");
+    assert_eq!(liveness, expected_liveness, "{steps}");
+}
+
+#[test]
+fn a_run_that_hangs_is_another_timeout_in_each_interval() {
+    for (down, case) in [
+        (1, ["..............", "00011223344556", "...xxxxxxxxxxx"]),
+        (3, ["..............", "00011223344556", ".......xxxxxxx"]),
+        (3, ["...?????......", "00011223344556", ".......xxxxxxx"]),
+    ] {
+        assert_hang(down, case);
+    }
+}
+
+#[test]
+fn the_timeouts_end_when_the_run_returns_and_only_a_new_run_recovers() {
+    for (down, case) in [
+        (1, ["......r..p....", "00011222222222", "...xxxxxx....."]),
+        (3, ["......r..p....", "00011222222222", ".............."]),
+    ] {
+        assert_hang(down, case);
+    }
+}
+
+#[test]
+fn a_run_that_returns_in_time_is_no_timeout() {
+    assert_hang(1, ["..r......", "000000000", "........."]);
+}
+
+#[test]
+fn a_suspension_adds_one_timeout_to_a_run_that_then_returns() {
+    for (down, case) in [
+        (3, [".zzzzzzr..p...", "00000001111111", ".............."]),
+        (1, [".zzzzzzzzzr..p", "00000000001111", "..........xxx."]),
+    ] {
+        assert_hang(down, case);
+    }
+}
+
+#[test]
+fn a_suspension_adds_one_timeout_to_a_run_that_still_hangs() {
+    assert_hang(
+        1,
+        ["....zzzzzzzzz...", "0001111111111223", "...xxxxxxxxxxxxx"],
+    );
+}
+
+#[test]
+fn a_disabled_check_and_a_stopped_node_record_no_timeout() {
+    for case in [
+        [".-........", "0000000000", ".........."],
+        ["....-.....", "0001111111", "...x......"],
+        ["....!.....", "0001111111", "...x......"],
+        [".!-+......", "0000000000", ".........."],
+        ["-+r..p....", "0000000000", ".........."],
+    ] {
+        assert_hang(1, case);
+    }
+}
+
+#[test]
+fn a_check_that_is_enabled_while_its_run_hangs_fails_again() {
+    for case in [
+        [".-...+......", "000000001122", "........xxxx"],
+        ["....-+......", "000111112233", "...x....xxxx"],
+    ] {
+        assert_hang(1, case);
+    }
+}
+
+#[test]
+fn a_run_that_hangs_does_not_count_for_a_replacement() {
+    let mut engine = started();
+    let old = engine.add_hanging_check(lock(1));
+    engine.sweep_until(at(3));
+    engine.replace(lock(1), at(3)).unwrap();
+    engine.sweep_until(at(60));
+    let next = engine.finish(old, result(Healthy), at(60));
+    assert!(matches!(next, NextStep::Exit));
+    assert_eq!(engine.check("lock").unwrap().runs, 0);
+}
+
+#[test]
+fn a_run_that_hangs_is_logged_once_even_if_the_sweeper_is_late() {
+    let mut engine = started();
+    engine.add_hanging_check(lock(1));
+    engine.sweep_until(at(3));
+    assert_eq!(engine.logged(), ["unhealthy"]);
+    engine.sweep_until(at(600));
+    engine.catch_up(at(1_200));
+    let effects = engine.take_effects();
+    assert!(
+        !effects
+            .iter()
+            .any(|effect| matches!(effect, Effect::Log(_)))
+    );
+    let state = engine.check("lock").unwrap();
+    assert_eq!(
+        state.message,
+        "no result within 2s; still running after 1200 s"
+    );
+    // The critical policy of health-shutdown reads these.
+    assert_eq!(state.status, CheckStatus::Unhealthy);
+    assert_eq!(state.confirmation, None);
+    assert_eq!(state.consecutive_failures, 300);
+}
+
+#[test]
+fn a_first_run_that_hangs_holds_startup_only_for_a_startup_check() {
+    for is_for_startup in [false, true] {
+        let mut engine = unstarted();
+        let mut spec = critical("lock");
+        if is_for_startup {
+            spec.probes = spec.probes.with(Probe::Startup);
+        }
+        let key = engine.add_check(spec);
+        engine.start(at(0)).unwrap();
+        assert!(engine.starts_run(key, at(0)));
+        engine.sweep_until(at(600));
+        let passing =
+            [Probe::Ready, Probe::Live, Probe::Startup].map(|probe| engine.verdict(probe).passing);
+        assert_eq!(passing, [false, true, !is_for_startup]);
+        assert_eq!(engine.check("lock").unwrap().cause, Cause::Timeout);
+    }
+}
+
+#[test]
+fn a_request_gets_the_next_timeout_of_a_run_that_hangs() {
+    let mut engine = started();
+    engine.add_hanging_check(lock(1));
+    engine.sweep_until(at(3));
+    engine.take_effects();
+    let _next = engine.run_now("lock").unwrap();
+    engine.sweep_until(at(5));
+    let is_response = |effect: &Effect| matches!(effect, Effect::Finished { .. });
+    assert!(engine.take_effects().iter().any(is_response));
 }
 
 #[test]

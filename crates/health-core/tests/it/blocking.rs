@@ -1,11 +1,12 @@
 //! Checks that block a thread.
 
 use std::panic::panic_any;
+use std::sync::{Arc, Mutex};
 
 use health_core::{CheckExt, CheckStatus, Health, Probe, blocking_fn, check_fn, model::Cause};
 use tokio::task::JoinSet;
 
-use crate::support::{Gate, Meter, check, ms, secs, settle, until, until_async};
+use crate::support::{Gate, Meter, check, ms, paused_runtime, secs, settle, until, until_async};
 
 fn cause(health: &Health, name: &str) -> Cause {
     check(health, name).cause()
@@ -123,6 +124,69 @@ async fn a_check_that_blocks_in_poll_times_out() {
             break;
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn a_deadlock_fails_liveness_until_it_ends() {
+    for down in [1, 3] {
+        let health = Health::new();
+        let meter = Meter::default();
+        let mutex = Arc::new(Mutex::new(()));
+        let (shared, counted) = (Arc::clone(&mutex), meter.clone());
+        let lock = check_fn("lock", move |_| {
+            let _inside = counted.start_run();
+            drop(shared.lock());
+            async {}
+        });
+        let lock = lock.interval(ms(20)).timeout(ms(20)).thresholds(down, 1);
+        health.register(lock.live()).unwrap();
+        health.start().unwrap();
+        let is_alive = || health.verdict(Probe::Live).passing;
+        until("it passes", || check(&health, "lock").is_healthy());
+
+        let guard = mutex.lock().unwrap();
+        // Twenty timeouts take longer than a result is valid.
+        until("it keeps timing out", || {
+            check(&health, "lock").consecutive_failures() >= 20
+        });
+        assert!(!is_alive());
+        assert_eq!(meter.inside(), 1);
+
+        drop(guard);
+        until("it recovers", is_alive);
+        assert_eq!(meter.most_at_once(), 1);
+    }
+}
+
+/// The sweeper is blocked too, so each probe has the engine record the timeout.
+#[test]
+fn a_check_that_blocks_the_only_thread_keeps_failing_liveness() {
+    let (health, gate, meter) = (Health::new(), Gate::default(), Meter::default());
+    let (held, counted) = (gate.clone(), meter.clone());
+    let stuck = check_fn("stuck", move |_| {
+        let _inside = counted.start_run();
+        held.pass();
+        async {}
+    });
+    health.register(stuck.live().thresholds(3, 1)).unwrap();
+    std::thread::scope(|scope| {
+        let _end = gate.open_on_drop();
+        scope.spawn(|| {
+            paused_runtime().block_on(async {
+                health.start().unwrap();
+                while meter.runs() == 0 {
+                    settle().await;
+                }
+            });
+        });
+        until("it blocks", || meter.inside() == 1);
+        paused_runtime().block_on(async {
+            for probe in 0..10 {
+                tokio::time::advance(secs(30)).await;
+                assert!(!health.verdict(Probe::Live).passing, "probe {probe}");
+            }
+        });
+    });
 }
 
 /// Paused time does not wait for the blocked thread, so deadlines are exact.

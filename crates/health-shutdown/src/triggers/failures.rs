@@ -28,7 +28,7 @@ impl<'a> CheckObservation<'a> {
     pub(crate) fn new(check: &'a CheckState, policy: &CriticalPolicy) -> Option<Self> {
         let fails = match check.status() {
             CheckStatus::Unhealthy | CheckStatus::Panicked | CheckStatus::Stopped => true,
-            // A check that blocks its thread times out once, and then that result expires.
+            // A failure that has expired without a new result is not a recovery.
             CheckStatus::Unknown => !check.is_reporter() && check.consecutive_failures() > 0,
             _ => false,
         };
