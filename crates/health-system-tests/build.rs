@@ -5,13 +5,9 @@ use std::path::Path;
 use std::{env, fs};
 
 /// How the tested program differs from that of the README.
-const README_CHANGES: [(&str, &str); 4] = [
+const README_CHANGES: [(&str, &str); 3] = [
     (r#""0.0.0.0:8080""#, r#"std::env::var("ADDRESS")?"#),
     ("from_secs(30)", "from_secs(2)"),
-    (
-        "of_container()",
-        "of_container().interval(Duration::from_secs(1))",
-    ),
     ("Router::new()", "faults(pool)"),
 ];
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 use health_core::integration::to_f64;
 use health_core::{CheckExt, Outcome, Registration};
@@ -14,6 +15,8 @@ use crate::validation::{Validated, Validation, require};
 const NAME: &str = "memory";
 /// At 90 %, the alert `NodeMemoryHighUtilization` of node-exporter's mixin warns.
 const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
+/// Shorter than that of the other system checks, because a leak can exhaust the memory within a minute.
+const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Checks how much of its available memory the service uses. Use it to act before the kernel kills the process.
 ///
@@ -27,7 +30,7 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 /// The page cache does not count, because the kernel frees it when programs need memory.
 ///
 /// The check is degraded from 90 % used, and unhealthy from 95 %. The check is registered as `memory`, and runs every
-/// 60 s with a timeout of 5 s. A second one needs another name. Its details are `used_percent`, `used_bytes`,
+/// 5 s with a timeout of 5 s. A second one needs another name. Its details are `used_percent`, `used_bytes`,
 /// `limit_bytes`, and `limit_of`, which is `cgroup`, `machine` or `process`.
 ///
 /// # Examples
@@ -171,6 +174,7 @@ impl From<MemoryCheck> for Registration {
     fn from(check: MemoryCheck) -> Self {
         let validation = check.validate();
         system_check(NAME, move || check.outcome(check.measure(Path::new("/"))))
+            .interval(INTERVAL)
             .description("memory in use, without the page cache")
             .validated(validation)
     }
@@ -205,6 +209,18 @@ mod tests {
             );
             assert_eq!(outcome.details()["used_bytes"], used * MB);
             assert_eq!(outcome.details()["limit_bytes"], 1000 * MB);
+        }
+    }
+
+    #[test]
+    fn every_scope_is_checked_every_5_seconds() {
+        for check in [
+            MemoryCheck::new(),
+            MemoryCheck::of_container(),
+            MemoryCheck::of_machine(),
+            MemoryCheck::of_process(MB),
+        ] {
+            assert_eq!(Registration::from(check).spec().interval().as_secs(), 5);
         }
     }
 

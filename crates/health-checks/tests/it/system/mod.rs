@@ -16,10 +16,10 @@ use health_core::{CheckExt, Registration};
 fn defaults_can_be_overridden() {
     let memory: Registration = MemoryCheck::new().into();
     let disk = DiskCheck::new("/").named("disk-root");
-    for (registration, name) in [(&memory, "memory"), (&disk, "disk-root")] {
+    for (registration, name, interval) in [(&memory, "memory", 5), (&disk, "disk-root", 60)] {
         let spec = registration.spec();
         assert_eq!(spec.name(), name);
-        assert_eq!(spec.interval(), Duration::from_secs(60));
+        assert_eq!(spec.interval(), Duration::from_secs(interval));
         assert_eq!(spec.timeout(), Duration::from_secs(5));
     }
 }
