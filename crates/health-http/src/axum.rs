@@ -11,7 +11,7 @@ use crate::drain::DrainLayer;
 use crate::service::HealthService;
 
 /// All paths of a [`HealthService`].
-const PATHS: [&str; 28] = [
+const PATHS: [&str; 33] = [
     "/health",
     "/health/ready",
     "/health/readiness",
@@ -26,6 +26,11 @@ const PATHS: [&str; 28] = [
     "/healthz",
     "/startup",
     "/startupz",
+    "/health/",
+    "/healthz/",
+    "/readyz/",
+    "/livez/",
+    "/startupz/",
     "/health/checks",
     "/health/checks/{name}",
     "/health/groups/{name}",

@@ -43,6 +43,9 @@
 //! The endpoints accept GET and HEAD, and you can move them all under a [prefix](HealthServiceBuilder::prefix). A
 //! [`HealthServer`] also serves the paths without the leading `/health`, with the report at `/`.
 //!
+//! `/health/`, `/healthz/`, `/readyz/`, `/livez/` and `/startupz/` are served too. Any other path with a trailing
+//! slash, such as `/live/`, is left to the application.
+//!
 //! # Access
 //!
 //! The application's port is often public, so clients see only the status there by default. Use

@@ -1,8 +1,8 @@
 //! The route of a path.
 //!
 //! Each path exists with and without `/health` before it.
-//! Paths are compared as they are sent: `//health`, `/health/` and
-//! `%2e` are other paths, which do not exist.
+//! Paths are compared as they are sent: `//health`, `/live/` and
+//! `%2e` are other paths, which do not exist. Only five paths also exist with a trailing slash.
 
 use health_core::Probe;
 
@@ -74,6 +74,7 @@ impl Route<'_> {
 
 /// The route of a path; `None` if there is none.
 pub(crate) fn route(path: &str) -> Option<Route<'_>> {
+    let path = without_trailing_slash(path);
     let path = match path.strip_prefix("/health") {
         Some("") => "/",
         Some(rest) if rest.len() > 1 && rest.starts_with('/') => rest,
@@ -95,6 +96,15 @@ pub(crate) fn route(path: &str) -> Option<Route<'_>> {
         "/actuator/health" => Route::Actuator(ActuatorPath::Node),
         _ => return named(path),
     })
+}
+
+/// Removes the trailing slash from the paths that can only mean a probe. The fallback of a single-page application
+/// would respond to them with 200. Others, such as `/live/`, may be pages of the application.
+fn without_trailing_slash(path: &str) -> &str {
+    match path.strip_suffix('/') {
+        Some(probe @ ("/health" | "/healthz" | "/readyz" | "/livez" | "/startupz")) => probe,
+        _ => path,
+    }
 }
 
 /// The routes that end with a name.
@@ -137,6 +147,11 @@ mod tests {
             ("/startup", startup),
             ("/startupz", startup),
             ("/healthz", live),
+            ("/health/", Some(Route::Report)),
+            ("/healthz/", live),
+            ("/readyz/", ready),
+            ("/livez/", live),
+            ("/startupz/", startup),
             ("/health/readiness", ready),
             ("/health/liveness", live),
             ("/", Some(Route::Report)),
@@ -181,7 +196,6 @@ mod tests {
             ("*", None),
             ("", None),
             ("//health", None),
-            ("/health/", None),
             ("/Health", None),
             ("/%68ealth", None),
             ("/health/%2e%2e/ready", None),

@@ -77,7 +77,8 @@ const STATUS_ONLY: Paths = &[
     ("/health/checks", ABSENT),
     ("/health/checks/db", ABSENT),
     ("/health/ui", ABSENT),
-    ("/health/", ABSENT),
+    ("/health/", STATUS),
+    ("/live/", ABSENT),
     ("/health/missing", ABSENT),
     ("/actuator/health", r#"{"status":"UP"}"#),
 ];

@@ -6,3 +6,5 @@ mod axum;
 mod client;
 mod service;
 mod stack;
+#[cfg(all(feature = "actix", feature = "axum"))]
+mod trailing_slash;
