@@ -42,7 +42,8 @@
 //!
 //! # Exit codes
 //!
-//! End `main` with [`exit_process`](ShutdownReport::exit_process). The exit code tells the orchestrator what happened:
+//! `main` must return the value of [`exit_process`](ShutdownReport::exit_process), or the process exits with 0 even
+//! after a failure. The exit code tells the orchestrator what happened:
 //!
 //! | code | meaning |
 //! |---|---|

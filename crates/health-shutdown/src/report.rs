@@ -127,11 +127,11 @@ impl StepResult {
 
 /// The result of a shutdown, or its progress so far.
 ///
-/// End `main` with [`exit_process`](Self::exit_process). In a test, assert on [`exit_code`](Self::exit_code) instead.
+/// Return [`exit_process`](Self::exit_process) from `main`. In a test, assert on [`exit_code`](Self::exit_code).
 /// `Display` writes a summary and a line for each step, and `Serialize` gives the same facts to programs.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
-#[must_use = "end `main` with `exit_process()`, or the process exits with 0 even after a failure"]
+#[must_use = "return `exit_process()` from `main`, or the process exits with 0 even after a failure"]
 pub struct ShutdownReport {
     /// The reason why the shutdown began.
     pub reason: Reason,
@@ -310,11 +310,18 @@ impl ShutdownReport {
     }
 
     /// Records that the watchdog ends the process. The exit code is not 0 afterwards.
-    pub(crate) fn abandon(&mut self) {
+    ///
+    /// `is_exiting`: the program has called `exit_process`.
+    pub(crate) fn abandon(&mut self, is_exiting: bool) {
         if self.finished {
             self.overran |= self.exit_code() == 0;
             let cause = "a destructor or a blocked thread, after the last step";
             self.still_running.push(cause.to_owned());
+            if is_exiting {
+                let cause = "or the rest of the program, if it called `exit_process` outside `main`, \
+                             such as in a `run()` that tests share";
+                self.still_running.push(cause.to_owned());
+            }
             return;
         }
         let cause = if self.run_called {
@@ -336,6 +343,10 @@ impl ShutdownReport {
 
     /// Commits the process to exit, and returns the [exit code](Self::exit_code) for `main` to return.
     ///
+    /// **`main` must return this value**, so give it a type such as `anyhow::Result<ExitCode>`. After
+    /// `let _ = report.exit_process(); Ok(())` the process exits with 0, even if the report says "exit code 70". A
+    /// supervisor that restarts only after a failure then leaves the service down.
+    ///
     /// Call this in `main` itself, after the last shutdown of the process. Tests, libraries and programs that start
     /// their service again use [`exit_code`](Self::exit_code), because this call cannot be undone.
     ///
@@ -355,7 +366,8 @@ impl ShutdownReport {
     ///     Ok(shutdown.run().await.exit_process())
     /// }
     /// ```
-    #[must_use = "return the exit code from `main`"]
+    #[must_use = "`main` must return this value, as in `fn main() -> anyhow::Result<ExitCode>`; \
+                  with `let _ =` the process exits with 0 even after a failure, and may not be restarted"]
     pub fn exit_process(&self) -> ExitCode {
         if let Some(watchdog) = &self.watchdog {
             watchdog.arm_for_exit();
@@ -509,6 +521,17 @@ mod tests {
         ] {
             let report = report(reason, overran, results);
             assert_eq!(report.exit_code(), code, "{report}");
+        }
+    }
+
+    #[test]
+    fn exit_process_is_named_only_after_it_was_called() {
+        for is_exiting in [false, true] {
+            let mut report = report(Reason::Signal("SIGTERM"), false, &[]);
+            report.abandon(is_exiting);
+            let text = report.to_string();
+            assert!(text.contains("a destructor or a blocked thread"), "{text}");
+            assert_eq!(text.contains("`exit_process`"), is_exiting, "{text}");
         }
     }
 

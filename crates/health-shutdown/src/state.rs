@@ -26,7 +26,7 @@ use crate::step::Step;
 #[cfg(all(feature = "systemd", unix))]
 use crate::systemd::SystemdNotifier;
 use crate::triggers::policy::CriticalPolicy;
-use crate::watchdog::{Watchdog, Watched};
+use crate::watchdog::{self, Watchdog, Watched};
 
 #[derive(Debug)]
 pub(crate) struct Inner {
@@ -187,7 +187,7 @@ impl Inner {
             worker_has_hung: Arc::clone(&self.workers.has_hung),
             is_active: Box::new(move || handle.upgrade().is_some_and(|inner| inner.is_active())),
             explain: Box::new(move || {
-                progress.update(|report, _| report.abandon());
+                progress.update(|report, _| report.abandon(watchdog::is_exiting()));
                 output.write_forced_report(&progress);
                 progress.report().exit_code()
             }),

@@ -205,6 +205,19 @@ fn exit_process_arms_the_watchdog_even_after_the_deadline_and_keeps_the_code_of_
 }
 
 #[test]
+fn the_watchdog_names_a_call_of_exit_process_outside_main() {
+    async fn run() -> ExitCode {
+        stop(&short(&Health::new())).await.exit_process()
+    }
+
+    assert_child_exit(124, "`exit_process` outside `main`", || {
+        let _code = runtime().block_on(run());
+        // The next test of the same binary.
+        thread::sleep(LONG);
+    });
+}
+
+#[test]
 fn a_guard_of_main_runs_even_if_a_worker_blocks_the_drop_of_the_runtime() {
     struct LogGuard;
 

@@ -59,7 +59,7 @@ fn systemd_waits_for_the_deadline() {
     // The node notifies systemd at least once per second, and liveness fails after a stall of 10 s.
     assert!(seconds("WatchdogSec=") > STALL);
     assert!(unit.text().contains("\nType=notify\n"));
-    assert!(unit.text().contains("\nRestartForceExitStatus=70 124\n"));
+    assert!(unit.text().contains("\nRestart=always\n"));
 
     // systemd stops restarting after repeated failures at the start, but not after critical failures, whose cause may
     // be elsewhere.
