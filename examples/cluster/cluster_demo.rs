@@ -36,7 +36,7 @@ enum Replica {
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
     let flags = Demo::parse();
     match flags.replica {
-        Some(Replica::Node(node)) => node::run(node).await,
+        Some(Replica::Node(node)) => Ok(node::run(node).await?.exit_process()),
         #[cfg(unix)]
         None => demo::run(flags.keep).await.map(|()| ExitCode::SUCCESS),
         #[cfg(not(unix))]

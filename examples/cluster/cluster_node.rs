@@ -22,7 +22,7 @@ async fn main() -> ExitCode {
         .with_writer(std::io::stderr)
         .init();
     match node::run(command.node).await {
-        Ok(code) => code,
+        Ok(report) => report.exit_process(),
         Err(error) => {
             eprintln!("{error}");
             ExitCode::FAILURE

@@ -2,7 +2,6 @@
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::Duration;
 
 use axum::Router;
@@ -11,7 +10,7 @@ use health_cluster::{Budget, Cluster, ClusterBuilder, Job, JoinError};
 use health_core::{CheckExt, Health, Registration, check_fn, check_fn_with_state};
 use health_http::{HealthService, admin::AdminServer, axum::RouterExt};
 use health_postgres::{PostgresCheck, PostgresStore};
-use health_shutdown::{CriticalPolicy, Shutdown};
+use health_shutdown::{CriticalPolicy, Shutdown, ShutdownReport};
 use health_sqlite::SqliteStore;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
@@ -106,7 +105,7 @@ fn percent(text: &str) -> Result<f64, String> {
 }
 
 /// Runs until SIGTERM or Ctrl-C.
-pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
+pub(crate) async fn run(flags: Flags) -> Result<ShutdownReport, Box<dyn Error>> {
     let mut health = Health::builder().version(env!("CARGO_PKG_VERSION"));
     if let Some(id) = flags.id {
         health = health.node_id(id);
@@ -188,8 +187,7 @@ pub(crate) async fn run(flags: Flags) -> Result<ExitCode, Box<dyn Error>> {
     let server = axum::serve(listener, app);
     Ok(shutdown
         .serve(|stop| server.with_graceful_shutdown(stop))
-        .await
-        .exit_process())
+        .await)
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, String> {

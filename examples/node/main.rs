@@ -19,7 +19,7 @@ use health_examples::{USAGE, fail, print};
 use health_http::server::{Address, BindError, ServerHandle};
 use health_http::{HealthServer, HealthServiceBuilder};
 use health_lag::LagMonitor;
-use health_shutdown::{Phase, Step};
+use health_shutdown::{Phase, ShutdownReport, Step};
 #[cfg(feature = "grpc")]
 use tonic::transport::{Server, server::TcpIncoming};
 
@@ -30,7 +30,14 @@ async fn main() -> ExitCode {
     let flags = Flags::parse();
     logging::install(flags.log);
     match run(&flags).await {
-        Ok(code) => code,
+        Ok(report) => {
+            // Comes first, so that the watchdog covers the write below, which may block.
+            let code = report.exit_process();
+            if flags.log == Log::Json && report.exit_code() != 0 {
+                tracing::error!("{report}");
+            }
+            code
+        }
         Err(error) if is_usage(&*error) => fail(USAGE, &error),
         Err(error) => fail(1, &error),
     }
@@ -47,7 +54,7 @@ fn is_usage(error: &(dyn Error + 'static)) -> bool {
         )
 }
 
-async fn run(flags: &Flags) -> Result<ExitCode, Box<dyn Error>> {
+async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
     let mut health = Health::builder().version(&flags.version_tag);
     if let Some(id) = &flags.node_id {
         health = health.node_id(id);
@@ -89,13 +96,7 @@ async fn run(flags: &Flags) -> Result<ExitCode, Box<dyn Error>> {
         Phase::Final,
         Step::new("health-endpoint", |_| server.close()),
     )?;
-    let report = shutdown.run().await;
-    // Comes first, so that the watchdog covers the write below, which may block.
-    let code = report.exit_process();
-    if flags.log == Log::Json && report.exit_code() != 0 {
-        tracing::error!("{report}");
-    }
-    Ok(code)
+    Ok(shutdown.run().await)
 }
 
 /// Monitors the databases of `--check` and the simulated replica, if there are any.
