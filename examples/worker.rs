@@ -33,10 +33,20 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 async fn ingest(mut worker: Worker, mut queue: Receiver<u32>) {
     // Waiting in `idle` does not count as hanging. It returns `None` when the worker must stop.
     while let Some(Some(job)) = worker.idle(queue.recv()).await {
-        tracing::info!("processing job {job}");
-        if job == 5 {
-            std::future::pending::<()>().await;
-        }
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        process(job).await;
     }
+    // Refuse new jobs, and finish those that were accepted.
+    queue.close();
+    while let Some(job) = queue.recv().await {
+        worker.beat();
+        process(job).await;
+    }
+}
+
+async fn process(job: u32) {
+    tracing::info!("processing job {job}");
+    if job == 5 {
+        std::future::pending::<()>().await;
+    }
+    tokio::time::sleep(Duration::from_millis(500)).await;
 }

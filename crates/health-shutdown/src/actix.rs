@@ -25,15 +25,22 @@ impl Shutdown {
     /// # Examples
     ///
     /// ```no_run
-    /// use actix_web::{App, HttpServer};
+    /// use std::process::ExitCode;
     ///
-    /// # async fn example(shutdown: health_shutdown::Shutdown) -> std::io::Result<()> {
+    /// use actix_web::{App, HttpServer};
+    /// use health_core::Health;
+    /// use health_shutdown::Shutdown;
+    ///
     /// # struct HealthMiddleware;
-    /// # impl HealthMiddleware { fn new(_: &()) -> actix_web::middleware::Identity { Default::default() } }
-    /// # let health = ();
-    /// let server = HttpServer::new(move || App::new().wrap(HealthMiddleware::new(&health)));
-    /// let report = shutdown.serve_actix(server.bind("127.0.0.1:8080")?).await;
-    /// # Ok(()) }
+    /// # impl HealthMiddleware { fn new(_: &Health) -> actix_web::middleware::Identity { Default::default() } }
+    /// #[tokio::main]
+    /// async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
+    ///     let health = Health::new();
+    ///     let shutdown = Shutdown::new(&health)?;
+    ///     let server = HttpServer::new(move || App::new().wrap(HealthMiddleware::new(&health)));
+    ///     let report = shutdown.serve_actix(server.bind("127.0.0.1:8080")?).await;
+    ///     Ok(report.exit_process())
+    /// }
     /// ```
     pub async fn serve_actix(&self, server: impl ActixServer) -> ShutdownReport {
         let health = self.inner.health.clone();

@@ -18,9 +18,9 @@ use crate::triggers::supervisor;
 
 /// A handle to the shutdown of a service. It is cheap to clone, and all clones refer to the same shutdown.
 ///
-/// Call [`serve`](Self::serve) or [`run`](Self::run), and end `main` with [`ShutdownReport::exit_process`]. When the
-/// last handle is dropped, the servers and workers are aborted. A stop signal reaches every shutdown of the process;
-/// if none is left to run, the signal ends the process at once.
+/// Call [`serve`](Self::serve) or [`run`](Self::run), and return [`ShutdownReport::exit_process`] from `main`. When
+/// the last handle is dropped, the servers and workers are aborted. A stop signal reaches every shutdown of the
+/// process; if none is left to run, the signal ends the process at once.
 ///
 /// # The watchdog
 ///
@@ -35,14 +35,20 @@ use crate::triggers::supervisor;
 ///
 /// # Examples
 ///
-/// ```
-/// # use health_shutdown::Shutdown;
-/// # async fn example(health: health_core::Health) -> Result<std::process::ExitCode, Box<dyn std::error::Error>> {
-/// let shutdown = Shutdown::new(&health)?;
-/// // Returns after SIGTERM and the last step.
-/// let report = shutdown.run().await;
-/// Ok(report.exit_process())
-/// # }
+/// ```no_run
+/// use std::process::ExitCode;
+///
+/// use health_core::Health;
+/// use health_shutdown::{Error, Shutdown};
+///
+/// #[tokio::main]
+/// async fn main() -> Result<ExitCode, Error> {
+///     let health = Health::new();
+///     let shutdown = Shutdown::new(&health)?;
+///     // Returns after SIGTERM and the last step.
+///     let report = shutdown.run().await;
+///     Ok(report.exit_process())
+/// }
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "call `serve` or `run`; without a handle a stop signal ends the process at once"]
@@ -72,7 +78,7 @@ impl Shutdown {
     ///
     /// Use it instead of [`serve`](Self::serve) if the service has no server, or has spawned its servers already. It
     /// starts the node if necessary, and stops it after the last step. If the node cannot start, the exit code is 70.
-    /// End `main` with [`exit_process`](ShutdownReport::exit_process).
+    /// Return the report's [`exit_process`](ShutdownReport::exit_process) from `main`.
     ///
     /// It returns by the deadline, even if steps hang. Several callers share one run.
     ///
@@ -117,7 +123,8 @@ impl Shutdown {
     /// dropped.
     ///
     /// Startup tasks run one after the other, in the order of the calls. A [worker](Self::spawn_worker) waits for
-    /// the startup tasks that were spawned before it.
+    /// the startup tasks that were spawned before it. A task that blocks a runtime with one thread also stops the
+    /// probes, so move blocking work to `tokio::task::spawn_blocking`.
     ///
     /// Servers start at once, because they respond to the probes. Until all startup tasks have succeeded,
     /// `with_health`, `HealthMiddleware` and `DrainLayer` of `health-http` respond to the application's other requests
@@ -174,15 +181,38 @@ impl Shutdown {
     ///
     /// # Examples
     ///
+    /// [`Worker::idle`] returns `None` even if jobs are still queued, so a second loop finishes them.
+    ///
     /// ```
+    /// # use std::sync::atomic::{AtomicU32, Ordering};
     /// # use std::time::Duration;
-    /// # fn example(shutdown: health_shutdown::Shutdown) -> Result<(), health_shutdown::Error> {
-    /// let (jobs, mut queue) = tokio::sync::mpsc::channel::<String>(64);
+    /// # static DONE: AtomicU32 = AtomicU32::new(0);
+    /// # fn jobs_done() -> u32 { DONE.load(Ordering::Relaxed) }
+    /// # async fn process(_job: u32) {
+    /// #     tokio::time::sleep(Duration::from_millis(200)).await;
+    /// #     DONE.fetch_add(1, Ordering::Relaxed);
+    /// # }
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let shutdown = health_shutdown::Shutdown::new(&health_core::Health::new())?;
+    /// let (jobs, mut queue) = tokio::sync::mpsc::channel(64);
     /// shutdown.spawn_worker("ingest", Duration::from_secs(60), |mut worker| async move {
     ///     while let Some(Some(job)) = worker.idle(queue.recv()).await {
-    ///         println!("{job}");
+    ///         process(job).await;
+    ///     }
+    ///     // Refuse new jobs, and finish those that were accepted.
+    ///     queue.close();
+    ///     while let Some(job) = queue.recv().await {
+    ///         process(job).await;
     ///     }
     /// })?;
+    ///
+    /// for job in 0..50 {
+    ///     jobs.send(job).await?;
+    /// }
+    /// shutdown.request("the example is over");
+    /// assert_eq!(shutdown.run().await.exit_code(), 0);
+    /// assert_eq!(jobs_done(), 50);
     /// # Ok(()) }
     /// ```
     pub fn spawn_worker<F, Fut>(

@@ -57,11 +57,21 @@ impl Step {
     /// # Examples
     ///
     /// ```
-    /// use health_shutdown::Step;
+    /// use health_shutdown::{Phase, Shutdown, Step};
+    ///
+    /// # async fn flush_queue() -> std::io::Result<()> { Ok(()) }
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let shutdown = Shutdown::new(&health_core::Health::new())?;
     /// let queue = Step::new("queue", |_| async {
-    ///     std::fs::File::open("queue")?.sync_all()?;
+    ///     flush_queue().await?;
     ///     Ok(())
     /// });
+    /// shutdown.add_step(Phase::Flush, queue)?;
+    ///
+    /// shutdown.request("the example is over");
+    /// assert_eq!(shutdown.run().await.exit_code(), 0);
+    /// # Ok(()) }
     /// ```
     pub fn new<F, Fut>(name: impl Into<String>, run: F) -> Self
     where
@@ -171,16 +181,33 @@ impl fmt::Debug for Step {
 /// # Examples
 ///
 /// ```
-/// use health_shutdown::{Step, StepContext};
+/// use health_shutdown::{Phase, Shutdown, Step, StepContext};
 ///
+/// # async fn write_batch(_: u32) -> std::io::Result<()> {
+/// #     Ok(tokio::time::sleep(std::time::Duration::from_millis(300)).await)
+/// # }
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let shutdown = Shutdown::new(&health_core::Health::new())?;
 /// let queue = Step::new("queue", |cx: StepContext| async move {
-///     for batch in 0..10 {
+///     for batch in 1..=100 {
 ///         if cx.token().is_cancelled() {
-///             break; // The rest is lost.
+///             // With `Ok`, the exit code would be 0 although batches are lost.
+///             return Err("no time for the remaining batches".into());
 ///         }
-///         cx.progress(format!("{batch} of 10 batches written"));
+///         write_batch(batch).await?;
+///         cx.progress(format!("{batch} of 100 batches written"));
 ///     }
+///     Ok(())
 /// });
+/// shutdown.add_step(Phase::Flush, queue)?;
+///
+/// // Each batch takes 300 ms here, so the step's 5 s are not enough.
+/// shutdown.request("the example is over");
+/// let report = shutdown.run().await;
+/// assert_eq!(report.exit_code(), 71);
+/// assert!(report.to_string().contains("17 of 100 batches written"));
+/// # Ok(()) }
 /// ```
 #[derive(Clone, Debug)]
 pub struct StepContext {

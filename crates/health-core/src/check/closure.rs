@@ -26,14 +26,24 @@ where
 /// `?` works with any error. To return the `Result` of another function, write `Ok(function().await?)`. If the closure
 /// needs a value of the service, such as a connection pool, use [`check_fn_with_state`].
 ///
+/// The closure runs on the service's runtime, so it must not block. For code that blocks, such as `std::fs`, use
+/// [`blocking_fn`](crate::blocking_fn).
+///
 /// # Examples
 ///
 /// ```
-/// use health_core::check_fn;
-/// let port = check_fn("port-file", |_| async {
-///     std::fs::metadata("/run/service.port")?;
+/// use health_core::{Health, check_fn};
+///
+/// # async fn ping_broker() -> std::io::Result<()> { Ok(()) }
+/// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let health = Health::new();
+/// health.register(check_fn("broker", |_| async {
+///     ping_broker().await?;
 ///     Ok(())
-/// });
+/// }))?;
+/// health.start()?;
+/// assert!(health.run_now("broker").await?.is_healthy());
+/// # Ok(()) }
 /// ```
 pub fn check_fn<F, Fut, T>(name: impl Into<String>, check: F) -> Registration
 where

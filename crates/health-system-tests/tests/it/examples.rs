@@ -102,7 +102,15 @@ fn a_suspended_worker_keeps_running() {
     // Twice the time that a job may take.
     std::thread::sleep(Duration::from_secs(6));
     signal(&worker.child, "CONT");
-    // A shutdown would stop the worker before its next job.
+    // A worker that counts as hung is aborted before its next job.
+    worker.wait_for("processing job 5");
+}
+
+#[test]
+fn a_worker_processes_the_accepted_jobs_after_a_signal() {
+    let worker = Example::start(&mut Command::new(binary("worker")));
+    worker.wait_for("processing job 1");
+    signal(&worker.child, "TERM");
     worker.wait_for("processing job 5");
 }
 
