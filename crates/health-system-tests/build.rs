@@ -22,6 +22,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         readme = readme.replace(shown, tested);
     }
     write("readme.rs", readme)?;
+    write("clean_up.rs", block("docs/shutdown.md", "fn clean_up")?)?;
     write("adopt.rs", block("docs/shutdown.md", "fn adopt")?)?;
     write("tracker.rs", block("docs/shutdown.md", "TaskTracker")?)?;
     write("cluster_guide.rs", block("docs/cluster.md", "fn main")?)?;

@@ -1,9 +1,11 @@
-//! Runs the code of `docs/shutdown.md` for tasks that a service already has.
+//! Runs the code of `docs/shutdown.md` for closing a pool, and for tasks that a service already has.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use health_core::Health;
+use health_testkit::log::Log;
+use health_testkit::postgres;
 
 include!(concat!(env!("OUT_DIR"), "/adopt.rs"));
 
@@ -15,6 +17,35 @@ mod tracker {
         wait_for(tasks.clone(), shutdown).unwrap();
         tasks
     }
+}
+
+mod closing {
+    include!(concat!(env!("OUT_DIR"), "/clean_up.rs"));
+
+    pub(super) fn attach(shutdown: &Shutdown, pool: sqlx::PgPool) {
+        clean_up(shutdown, tempfile::tempfile().unwrap(), pool).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_stuck_connection_causes_a_warning_and_a_clean_exit() {
+    let database = postgres::start().await;
+    for is_stuck in [false, true] {
+        let log = Log::up_to(tracing::Level::WARN);
+        let _capture = log.capture();
+        let url = postgres::admin_address(database.port);
+        let pool = sqlx::PgPool::connect(&url).await.unwrap();
+        let _connection = is_stuck.then_some(pool.acquire().await.unwrap());
+        let shutdown = Shutdown::builder(&Health::new()).drain_delay(Duration::ZERO);
+        let shutdown = shutdown.install().unwrap();
+        closing::attach(&shutdown, pool);
+
+        shutdown.request("test");
+        let report = shutdown.run().await;
+        assert_eq!(report.exit_code(), 0, "{report}");
+        assert_eq!(log.text().contains("stopped waiting"), is_stuck);
+    }
+    postgres::end(database);
 }
 
 #[tokio::test(start_paused = true)]
