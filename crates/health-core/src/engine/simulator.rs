@@ -1,9 +1,10 @@
 //! Tests the engine with random schedules, without a runtime and without a clock.
 //!
 //! A schedule registers checks and reporters, lets them fail, hang and answer late, and starts and stops the node.
-//! The invariants must hold after each step.
+//! After each step, the engine must agree with a model that keeps its own statuses and lifecycle.
 
 mod invariants;
+mod model;
 mod schedule;
 
 use std::panic::catch_unwind;

@@ -1,4 +1,4 @@
-//! A random schedule, with a model of the evidence that each check has given.
+//! A random schedule, which applies each step to the engine and to the model.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +20,8 @@ use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, Probe, Status}
 use crate::sanitize::Sanitized;
 use crate::verdict::Verdicts;
 
+use super::model::CheckModel;
+
 /// Few names, so that schedules also use names that are taken or not registered.
 const NAMES: [&str; 6] = ["api", "cache", "db", "disk", "queue", "tls"];
 
@@ -34,28 +36,15 @@ pub(super) struct Schedule {
     pub(super) engine: Engine,
     /// What probes read.
     pub(super) verdicts: Arc<Verdicts>,
-    pub(super) started_at: Option<Moment>,
+    is_started: bool,
+    /// The expected lifecycle.
+    pub(super) lifecycle: Lifecycle,
+    /// Whether the expected lifecycle has been `Running`.
+    pub(super) has_run: bool,
     pub(super) checks: BTreeMap<&'static str, CheckModel>,
     pub(super) groups: Vec<Group>,
     tasks: Vec<Task>,
     last_event: u64,
-}
-
-/// The expected state of a check or reporter.
-#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
-pub(super) struct CheckModel {
-    key: Key,
-    reporter: bool,
-    pub(super) spec: Spec,
-    pub(super) enabled: bool,
-    /// When it was registered or enabled.
-    pub(super) since: Moment,
-    /// When the latest result becomes stale; `None`: there is no result yet.
-    pub(super) valid_until: Option<Moment>,
-    /// Whether the latest result came without a valid one before it. Thresholds do not apply to it.
-    pub(super) is_first_result: bool,
-    /// Whether it, or a check that it has replaced, was ever healthy or degraded.
-    pub(super) has_passed: bool,
 }
 
 /// The task that runs a check.
@@ -69,7 +58,8 @@ struct Task {
 }
 
 struct Run {
-    deadline: Moment,
+    /// When it counts as a timeout next, unless it has returned.
+    times_out: Moment,
     /// Its result does not count any more.
     abandoned: bool,
 }
@@ -90,7 +80,9 @@ impl Schedule {
             now: Moment(0),
             verdicts: Arc::clone(engine.verdicts()),
             engine,
-            started_at: None,
+            is_started: false,
+            lifecycle: Lifecycle::Starting,
+            has_run: false,
             checks: BTreeMap::new(),
             groups: Vec::new(),
             tasks: Vec::new(),
@@ -101,7 +93,8 @@ impl Schedule {
     pub(super) fn run(mut self) {
         for _ in 0..self.random.u32(20..140) {
             match self.random.u32(0..100) {
-                0..58 => self.continue_next_task(),
+                0..48 => self.continue_next_task(),
+                48..58 => self.sweep(),
                 58..60 => self.wake_any_task(),
                 60..67 => self.register(),
                 67..70 => self.replace(),
@@ -115,6 +108,7 @@ impl Schedule {
                 95 if self.random.bool() => self.shut_down(),
                 _ => self.pass_time(),
             }
+            self.update_lifecycle();
             self.check_invariants();
         }
     }
@@ -126,7 +120,11 @@ impl Schedule {
             wall: SystemTime::UNIX_EPOCH + Duration::from_nanos(self.now.0),
         };
         self.engine.catch_up(now);
+        for check in self.checks.values_mut() {
+            check.expire(self.now);
+        }
         self.time_out_runs();
+        self.update_lifecycle();
         let result = step(&mut self.engine, now);
         let (from, to) = (self.verdicts.lifecycle, self.engine.verdicts().lifecycle);
         assert!(from <= to, "the lifecycle went back from {from} to {to}");
@@ -156,19 +154,38 @@ impl Schedule {
         result
     }
 
-    /// A run whose task is blocked counts as a timeout, and its result does not count any more.
+    /// A run whose task is blocked counts as a timeout in each interval, and its result does not count any more.
     fn time_out_runs(&mut self) {
         for task in &mut self.tasks {
-            if let Some(run) = &mut task.run
-                && !run.abandoned
-                && run.deadline.after(TIMEOUT_GRACE) <= self.now
+            let check = self.checks.get_mut(task.name);
+            if let Some(check) = check.filter(|check| check.key == task.key && check.enabled)
+                && let Some(run) = &mut task.run
+                && run.times_out <= self.now
+                && self.lifecycle != Lifecycle::Stopped
             {
                 run.abandoned = true;
-                let check = self.checks.get_mut(task.name);
-                if let Some(check) = check.filter(|check| check.key == task.key) {
-                    check.record_result(self.now);
-                }
+                run.times_out = self.now.after(check.spec.interval);
+                check.record(Status::Unhealthy, None, self.now);
             }
+        }
+    }
+
+    /// A node that was started is running as soon as it awaits no check.
+    fn update_lifecycle(&mut self) {
+        let is_starting = self.is_started && self.lifecycle == Lifecycle::Starting;
+        if is_starting && !self.checks.values().any(CheckModel::is_awaited) {
+            self.lifecycle = Lifecycle::Running;
+            self.has_run = true;
+        }
+    }
+
+    /// The sweeper runs on time, unless a task is due before it.
+    fn sweep(&mut self) {
+        let due = self.engine.next_due();
+        if due == Moment::NEVER || self.tasks.iter().any(|task| task.next < due) {
+            self.continue_next_task();
+        } else {
+            self.now = due;
         }
     }
 
@@ -215,7 +232,7 @@ impl Schedule {
                     _ => Moment::NEVER,
                 };
                 task.run = Some(Run {
-                    deadline,
+                    times_out: deadline.after(TIMEOUT_GRACE),
                     abandoned: false,
                 });
             }
@@ -229,8 +246,8 @@ impl Schedule {
 
     fn finish(&mut self, index: usize) {
         let Task { name, key, .. } = self.tasks[index];
-        let result = self.result();
-        let next = self.step(|engine, now| engine.finish(key, result, now));
+        let status = self.status();
+        let next = self.step(|engine, now| engine.finish(key, result(status), now));
         let task = &mut self.tasks[index];
         let counts = task.run.take().is_some_and(|run| !run.abandoned);
         task.next = match next {
@@ -239,7 +256,7 @@ impl Schedule {
         };
         let check = self.checks.get_mut(name);
         if let Some(check) = check.filter(|check| counts && check.key == key) {
-            check.record_result(self.now);
+            check.record(status, None, self.now);
         }
     }
 
@@ -257,8 +274,7 @@ impl Schedule {
             spec.timeout = spec.max_age.unwrap_or(spec.timeout);
             let registered = self.step(|engine, now| engine.register_reporter(spec.clone(), now));
             if let Ok(key) = registered {
-                let model = CheckModel::new(key, true, spec, self.now);
-                self.checks.insert(name, model);
+                self.insert(name, CheckModel::new(key, true, spec));
             }
         }
     }
@@ -266,23 +282,37 @@ impl Schedule {
     fn replace(&mut self) {
         let (name, spec) = self.spec();
         if let Ok((old, (key, wake))) = self.step(|engine, now| engine.replace(spec.clone(), now)) {
-            let has_passed = self.checks[name].has_passed;
             self.remove_task(old);
             self.add_check(name, spec, key, wake);
-            self.checks.get_mut(name).unwrap().has_passed = has_passed;
         }
     }
 
     fn add_check(&mut self, name: &'static str, spec: Spec, key: Key, wake: Arc<Notify>) {
-        let model = CheckModel::new(key, false, spec, self.now);
-        self.checks.insert(name, model);
+        self.insert(name, CheckModel::new(key, false, spec));
         self.tasks.push(Task {
             name,
             key,
             wake,
-            next: self.started_at.map_or(Moment::NEVER, |_| self.now),
+            next: if self.is_started {
+                self.now
+            } else {
+                Moment::NEVER
+            },
             run: None,
         });
+    }
+
+    /// Adds a model, in place of the one with the same name if there is one.
+    fn insert(&mut self, name: &'static str, mut check: CheckModel) {
+        let mut may_have_grace = self.lifecycle != Lifecycle::Starting;
+        if let Some(old) = self.checks.get(name) {
+            check.has_passed = old.has_passed && !check.reporter;
+            may_have_grace &= !old.is_failing(self.now);
+        }
+        if self.is_started {
+            check.expect_result(may_have_grace, self.now);
+        }
+        self.checks.insert(name, check);
     }
 
     fn unregister(&mut self) {
@@ -306,15 +336,16 @@ impl Schedule {
         let Some(check) = check.filter(|check| check.enabled != enabled) else {
             return;
         };
-        check.enabled = enabled;
-        check.since = self.now;
-        // A report that never expires stays valid, because no later one may come.
-        if check.valid_until != Some(Moment::NEVER) {
-            check.valid_until = None;
+        check.set_enabled(enabled);
+        if self.is_started {
+            check.expect_result(self.lifecycle != Lifecycle::Starting, self.now);
         }
+        // An old run that delays the first one has as much time as the first one would have.
+        let allowed = check.spec.initial_delay + check.spec.timeout + TIMEOUT_GRACE;
         for task in self.tasks.iter_mut().filter(|task| task.key == check.key) {
             if let Some(run) = &mut task.run {
                 run.abandoned = true;
+                run.times_out = self.now.after(allowed);
             }
         }
     }
@@ -331,26 +362,21 @@ impl Schedule {
             1 => Some(CheckStatus::Stopped),
             _ => None,
         };
-        let result = self.result();
+        let status = self.status();
         self.step(|engine, now| {
             if is_beat {
                 engine.beat(key, now);
             } else {
-                engine.report(key, result, ending, now);
+                engine.report(key, result(status), ending, now);
             }
         });
         let Some(check) = self.checks.get_mut(name) else {
             return;
         };
-        if !is_beat {
-            check.record_result(self.now);
-            if ending.is_some() {
-                check.valid_until = Some(Moment::NEVER);
-            }
-        } else if check.enabled && check.valid_until.is_none() {
-            check.record_result(self.now);
-        } else if check.enabled && check.valid_until.is_some_and(|at| at != Moment::NEVER) {
-            check.extend_validity(self.now);
+        if is_beat {
+            check.beat(self.now);
+        } else {
+            check.record(status, ending, self.now);
         }
     }
 
@@ -363,6 +389,9 @@ impl Schedule {
         let name = pick(&mut self.random, &NAMES);
         let reason = self.random.bool().then_some(KeptReady::Isolated);
         self.step(|engine, now| engine.keep_ready(name, reason, now));
+        if let Some(check) = self.checks.get_mut(name) {
+            check.is_kept_ready = reason.is_some();
+        }
     }
 
     fn add_group(&mut self) {
@@ -382,10 +411,12 @@ impl Schedule {
     }
 
     fn start(&mut self) {
-        let can_start =
-            self.started_at.is_none() && self.engine.node.lifecycle == Lifecycle::Starting;
+        let can_start = !self.is_started && self.lifecycle == Lifecycle::Starting;
         if can_start && self.step(Engine::start).is_ok() {
-            self.started_at = Some(self.now);
+            self.is_started = true;
+            for check in self.checks.values_mut() {
+                check.expect_result(false, self.now);
+            }
             for task in &mut self.tasks {
                 task.next = self.now;
             }
@@ -396,8 +427,10 @@ impl Schedule {
         if self.random.bool() {
             let deadline = self.now.after(self.unit * 20);
             self.step(|engine, now| engine.begin_shutdown(deadline, now));
+            self.lifecycle = self.lifecycle.max(Lifecycle::Stopping);
         } else {
             self.step(Engine::stop);
+            self.lifecycle = Lifecycle::Stopped;
             self.tasks.retain(|task| task.run.is_some());
             for run in self.tasks.iter_mut().filter_map(|task| task.run.as_mut()) {
                 run.abandoned = true;
@@ -411,11 +444,10 @@ impl Schedule {
         self.now = self.now.after(up_to(&mut self.random, max));
     }
 
-    fn result(&mut self) -> Sanitized {
+    fn status(&mut self) -> Status {
         use Status::{Degraded, Healthy, Unhealthy};
         let statuses = [Healthy, Healthy, Healthy, Degraded, Unhealthy, Unhealthy];
-        let status = pick(&mut self.random, &statuses);
-        Sanitized::trusted(status, Cause::Reported, "")
+        pick(&mut self.random, &statuses)
     }
 
     fn spec(&mut self) -> (&'static str, Spec) {
@@ -449,37 +481,8 @@ impl Schedule {
     }
 }
 
-impl CheckModel {
-    fn new(key: Key, reporter: bool, spec: Spec, now: Moment) -> Self {
-        Self {
-            key,
-            reporter,
-            enabled: spec.enabled,
-            spec,
-            since: now,
-            valid_until: None,
-            is_first_result: false,
-            has_passed: false,
-        }
-    }
-
-    pub(super) fn is_valid(&self, now: Moment) -> bool {
-        self.valid_until.is_some_and(|until| now < until)
-    }
-
-    fn record_result(&mut self, now: Moment) {
-        self.is_first_result = !self.is_valid(now);
-        self.extend_validity(now);
-    }
-
-    fn extend_validity(&mut self, now: Moment) {
-        let max_age = match self.spec.max_age {
-            None if self.reporter => Duration::MAX,
-            None => self.spec.interval * 3 + self.spec.timeout + self.spec.jitter,
-            Some(max_age) => max_age,
-        };
-        self.valid_until = Some(now.after(max_age));
-    }
+fn result(status: Status) -> Sanitized {
+    Sanitized::trusted(status, Cause::Reported, "")
 }
 
 fn pick<T: Copy>(random: &mut Rng, options: &[T]) -> T {
