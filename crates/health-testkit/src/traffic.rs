@@ -112,12 +112,14 @@ pub fn run<P: PoolUnderTest>() {
                 let server = std::panic::catch_unwind(|| block_on(P::start_server()));
                 started.wait();
                 let mut server = server.unwrap();
-                let summary = block_on(LocalSet::new().run_until(async {
+                let run = async {
                     match scenario {
                         Scenario::Load(load) => survive::<P>(&server, load).await,
                         Scenario::Fault(fault) => fail_and_recover::<P>(&mut server, fault).await,
                     }
-                }));
+                };
+                // The requests are dropped within the runtime, which sqlx needs for returning a connection.
+                let summary = block_on(async { LocalSet::new().run_until(run).await });
                 // The test runner would hide the output of `eprintln!`.
                 let _ = writeln!(std::io::stderr(), "{name}: {summary}");
                 server.end(rustix::process::Signal::TERM);

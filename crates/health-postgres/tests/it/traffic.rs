@@ -22,6 +22,16 @@ fn readiness_agrees_with_requests_through_deadpool() {
     traffic::run::<Deadpool>();
 }
 
+/// Starts a server that asks for no password. Hashing one takes sqlx so long in a debug build that a few logins would
+/// outlast the scaled timeout of a check.
+async fn start_server() -> Server {
+    let server = postgres::start().await;
+    let rules = server.directory().join("data/pg_hba.conf");
+    std::fs::write(rules, "host all all 127.0.0.1/32 trust").unwrap();
+    run(&admin(server.port).await, "SELECT pg_reload_conf()").await;
+    server
+}
+
 async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
     let admin = admin(port).await;
     run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
@@ -37,7 +47,7 @@ impl PoolUnderTest for Sqlx {
     type Connection = PoolConnection<Postgres>;
 
     async fn start_server() -> Server {
-        postgres::start().await
+        start_server().await
     }
 
     async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
@@ -73,7 +83,7 @@ impl PoolUnderTest for Deadpool {
     type Connection = deadpool_postgres::Object;
 
     async fn start_server() -> Server {
-        postgres::start().await
+        start_server().await
     }
 
     async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
