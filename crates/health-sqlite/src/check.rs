@@ -144,7 +144,7 @@ impl From<SqliteCheck> for Registration {
 #[async_trait]
 impl Check for SqliteCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        lock(&self.progress).record_query(server::now());
+        let start = server::now();
         let run = async {
             // While the disk hangs, each run would occupy another thread.
             self.in_flight.wait().await;
@@ -156,12 +156,15 @@ impl Check for SqliteCheck {
             timed(self.in_flight.run(run)).await
         };
         let examined = within(server::deadline(cx), Stage::Query, run).await;
-        match examined.flatten() {
+        let examined = examined.flatten();
+        // Only runs in a row that find a lock count towards the progress timeout.
+        match examined {
+            Ok((FileState::Locked, _)) => lock(&self.progress).record_query(start),
+            _ => lock(&self.progress).record_response(),
+        }
+        match examined {
             Ok((state @ FileState::Locked, _)) => self.outcome(state),
-            Ok((state, latency_ms)) => {
-                lock(&self.progress).record_response();
-                self.outcome(state).detail("latency_ms", latency_ms)
-            }
+            Ok((state, latency_ms)) => self.outcome(state).detail("latency_ms", latency_ms),
             Err(error) => error.outcome(NAME),
         }
     }

@@ -1,8 +1,10 @@
 //! Sends requests through a real pool, and asserts that readiness agrees with what the requests experience.
 //!
-//! Times are in the seconds of a check with default options. Outside of `cargo xtask soak`, such a second lasts 200 ms.
+//! Times are in the seconds of a check with default options. Outside of `cargo xtask soak`, such a second lasts 400 ms.
+//! A login does not scale, and must fit into the check's timeout on a busy machine.
 
 use std::cell::RefCell;
+use std::fmt;
 use std::io::Write as _;
 use std::rc::Rc;
 use std::sync::Barrier;
@@ -88,7 +90,7 @@ const SCENARIOS: [Scenario; 8] = [
 pub fn seconds(count: u32) -> Duration {
     match std::env::var_os("HEALTH_SOAK") {
         Some(_) => Duration::from_secs(1) * count,
-        None => Duration::from_millis(200) * count,
+        None => Duration::from_millis(400) * count,
     }
 }
 
@@ -199,9 +201,29 @@ async fn fail_and_recover<P: PoolUnderTest>(server: &mut Server, fault: Fault) -
             outage
         }
     };
+    // Some pools replace silent connections by themselves.
+    let may_heal = matches!(fault, Fault::Silence { .. });
+    assert!(may_heal || outage.longest >= UNREADY_WITHIN, "{outage}");
     service.wait_for_a_new_success().await;
     let recovery = node.wait_until_ready(READY_WITHIN).await;
     format!("{outage}; ready {recovery} s after the requests")
+}
+
+/// What happened during a fault, in seconds.
+struct Outage {
+    /// The longest time without a successful request.
+    longest: u32,
+    unready_after: Option<u32>,
+}
+
+impl fmt::Display for Outage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "no request succeeds for {} s; ", self.longest)?;
+        match self.unready_after {
+            Some(time) => write!(f, "unready after {time} s"),
+            None => write!(f, "stays ready"),
+        }
+    }
 }
 
 /// A node with a critical check of the pool.
@@ -212,7 +234,7 @@ impl Node {
         let check = pool.check(seconds(60)).critical();
         let check = check.interval(seconds(5)).timeout(seconds(5));
         let health = Health::new();
-        health.register(check.confirm_interval(seconds(1))).unwrap();
+        health.register(check.confirm_interval(seconds(2))).unwrap();
         health.start().unwrap();
         Self(health)
     }
@@ -306,8 +328,8 @@ impl<P: PoolUnderTest> Service<P> {
         });
     }
 
-    /// Asserts that the node is unready whenever no request has succeeded for long. Returns a summary.
-    async fn watch_outage(&self, node: &Node) -> String {
+    /// Asserts that the node is unready whenever no request has succeeded for long.
+    async fn watch_outage(&self, node: &Node) -> Outage {
         let start = Instant::now();
         let mut unready_after = None;
         let mut longest_outage = 0;
@@ -321,11 +343,10 @@ impl<P: PoolUnderTest> Service<P> {
                 unready_after.get_or_insert(seconds_since(start));
             }
         }
-        let verdict = match unready_after {
-            Some(time) => format!("unready after {time} s"),
-            None => "stays ready".to_owned(),
-        };
-        format!("no request succeeds for {longest_outage} s; {verdict}")
+        Outage {
+            longest: longest_outage,
+            unready_after,
+        }
     }
 
     /// Waits until a request that is sent from now on has succeeded.

@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::error::{ErrorKind, ServerError};
+use super::error::{ErrorKind, ServerError, Stage};
 use super::pool::{Failure, Pool, diagnose};
 use super::progress::Progress;
 use crate::clock;
@@ -73,6 +73,19 @@ impl State {
         self.progress.record_response();
         if latency < self.ping_interval() {
             self.full = None;
+        }
+    }
+
+    /// Load can also slow a login down. That is no outage if a ping has had a response during the same run.
+    fn reclassify(&self, failure: Failure) -> Failure {
+        match failure {
+            Failure::Other(error)
+                if *error.kind() == ErrorKind::TimedOut(Stage::Connect)
+                    && !self.progress.is_waiting() =>
+            {
+                Failure::PoolFull(error)
+            }
+            failure => failure,
         }
     }
 
@@ -130,7 +143,8 @@ impl PoolMonitor {
         let start = clock::instant();
         self.state
             .send_modify(|state| state.progress.record_query(start));
-        match diagnose(pool.as_ref(), deadline, queries).await {
+        let result = diagnose(pool.as_ref(), deadline, queries).await;
+        match result.map_err(|failure| self.state.borrow().reclassify(failure)) {
             Ok(response) => {
                 self.record_response();
                 Ok(response)
@@ -213,7 +227,6 @@ mod tests {
 
     use async_trait::async_trait;
 
-    use super::super::error::Stage;
     use super::super::pool::Login;
     use super::*;
 
@@ -301,6 +314,19 @@ mod tests {
                     "a queue of {queue} s, a pause of {pause} s"
                 );
                 sleep(Duration::from_secs(pause)).await;
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_login_is_an_outage_only_while_no_ping_gets_a_response() {
+        const SLOW_LOGIN: ErrorKind = ErrorKind::TimedOut(Stage::Connect);
+        for (queue, expected) in [(2, ErrorKind::PoolBusy), (3600, SLOW_LOGIN)] {
+            let (monitor, _) = monitor(Duration::from_secs(queue));
+            succeed(&monitor).await;
+            fail(&monitor, FULL).await;
+            for _ in 0..3 {
+                assert_eq!(fail(&monitor, SLOW_LOGIN).await, expected);
             }
         }
     }

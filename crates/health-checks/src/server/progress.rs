@@ -41,6 +41,11 @@ impl Progress {
         self.has_responded
     }
 
+    /// Whether a query has started since the last response.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.waiting_since.is_some()
+    }
+
     /// Whether a query started at least the timeout ago, and no query has had a response since.
     pub fn is_stuck(&self, now: Instant) -> bool {
         self.waiting_since

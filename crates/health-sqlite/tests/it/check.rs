@@ -94,6 +94,13 @@ async fn a_lock_is_degraded_until_it_has_lasted_for_a_minute() {
     let locked = (Status::Degraded, "the sqlite database is locked".into());
     let stuck = "the sqlite database has been locked for 60 s";
 
+    // The time without a file does not count as a lock.
+    let moved = path.with_extension("moved");
+    std::fs::rename(&path, &moved).unwrap();
+    assert_eq!(run().await.0, Status::Unhealthy);
+    pass(Duration::from_mins(2)).await;
+    std::fs::rename(&moved, &path).unwrap();
+
     // The second import has a minute of its own.
     for _ in 0..2 {
         let import = service.begin_with("BEGIN EXCLUSIVE").await.unwrap();
