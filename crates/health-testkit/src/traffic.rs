@@ -25,6 +25,8 @@ pub const POOL_SIZE: u32 = 10;
 const UNREADY_WITHIN: u32 = 100;
 /// The node must be ready this many seconds after the requests have recovered.
 const READY_WITHIN: u32 = 30;
+/// A pool is serving while at most this many seconds pass between two successful requests.
+const MAX_GAP: u32 = 2;
 /// How many seconds a load lasts after the node that started under it has become ready.
 const LOAD_SECONDS: u32 = 90;
 /// The longest wait for something that has no limit of its own, in seconds.
@@ -68,10 +70,11 @@ enum Fault {
         give_up_after: Option<u32>,
     },
     RefusedLogins,
-    StoppedServer,
+    /// The server stops while requests arrive at this multiple of the pool's capacity.
+    StoppedServer(f64),
 }
 
-const SCENARIOS: [Scenario; 8] = [
+const SCENARIOS: [Scenario; 9] = [
     Scenario::Load(NORMAL_LOAD),
     Scenario::Load(2.0),
     Scenario::Load(5.0),
@@ -83,7 +86,8 @@ const SCENARIOS: [Scenario; 8] = [
         give_up_after: Some(10),
     }),
     Scenario::Fault(Fault::RefusedLogins),
-    Scenario::Fault(Fault::StoppedServer),
+    Scenario::Fault(Fault::StoppedServer(NORMAL_LOAD)),
+    Scenario::Fault(Fault::StoppedServer(5.0)),
 ];
 
 /// Converts the seconds of a scenario into real time.
@@ -170,7 +174,10 @@ async fn fail_and_recover<P: PoolUnderTest>(server: &mut Server, fault: Fault) -
     node.wait_until_ready(PATIENCE).await;
     let connections = join_all((0..POOL_SIZE).map(|_| service.pool.acquire())).await;
     let connections: Vec<_> = connections.into_iter().map(Option::unwrap).collect();
-    service.send_requests(NORMAL_LOAD);
+    service.send_requests(match fault {
+        Fault::StoppedServer(load) => load,
+        _ => NORMAL_LOAD,
+    });
     let outage = match fault {
         Fault::Leak => {
             let outage = service.watch_outage(&node).await;
@@ -193,8 +200,10 @@ async fn fail_and_recover<P: PoolUnderTest>(server: &mut Server, fault: Fault) -
             undo.await;
             outage
         }
-        Fault::StoppedServer => {
+        Fault::StoppedServer(_) => {
             drop(connections);
+            // An overload has a long queue by then.
+            sleep(seconds(20)).await;
             server.kill();
             let outage = service.watch_outage(&node).await;
             server.restart();
@@ -328,18 +337,24 @@ impl<P: PoolUnderTest> Service<P> {
         });
     }
 
-    /// Asserts that the node is unready whenever no request has succeeded for long.
+    /// Asserts that the node is unready whenever no request has succeeded for long, and ready if the pool has healed.
     async fn watch_outage(&self, node: &Node) -> Outage {
         let start = Instant::now();
         let mut unready_after = None;
         let mut longest_outage = 0;
+        let mut serving_since = start;
         while seconds_since(start) < UNREADY_WITHIN + 10 {
             sleep(seconds(1)).await;
             let outage = seconds_since(self.log.borrow().last_success);
             longest_outage = longest_outage.max(outage);
+            if outage > MAX_GAP {
+                serving_since = Instant::now();
+            }
             if node.is_ready() {
                 assert!(outage < UNREADY_WITHIN, "{:?}", node.0.report());
             } else {
+                let serving = seconds_since(serving_since);
+                assert!(serving < READY_WITHIN, "{:?}", node.0.report());
                 unready_after.get_or_insert(seconds_since(start));
             }
         }

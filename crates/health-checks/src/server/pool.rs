@@ -81,9 +81,10 @@ pub(super) async fn diagnose<T>(
         None => error,
     };
     Err(match error.kind() {
-        ErrorKind::TimedOut(Stage::Pool) | ErrorKind::TooManyConnections => {
-            Failure::PoolFull(error)
-        }
+        // A server that turns a new login away still serves the connections that are open.
+        ErrorKind::TimedOut(Stage::Pool)
+        | ErrorKind::TooManyConnections
+        | ErrorKind::Credentials => Failure::PoolFull(error),
         _ => Failure::Other(error),
     })
 }
@@ -134,6 +135,7 @@ mod tests {
                         Ok(())
                     }
                     "is full" => Err(ServerError::new(ErrorKind::TooManyConnections)),
+                    "has a new password" => Err(ServerError::new(ErrorKind::Credentials)),
                     "is down" => Err(ServerError::new(ErrorKind::Refused)),
                     _ => pending().await,
                 }
@@ -144,7 +146,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_pool_is_full_only_if_it_has_connections_and_the_server_responds() {
-        use ErrorKind::{Refused, TimedOut, TooManyConnections as Limit};
+        use ErrorKind::{Credentials, Refused, TimedOut, TooManyConnections as Limit};
         use Stage::{Connect, Pool, Query};
         // The queries fail after some seconds. The deadline is at 6 s. `None` is a full pool.
         for (seconds, error, server, expected, ends_at) in [
@@ -154,6 +156,8 @@ mod tests {
             (1, TimedOut(Pool), "is slow", None, 5),
             (6, TimedOut(Pool), "is full", None, 6),
             (0, Limit, "is full", None, 0),
+            (6, TimedOut(Pool), "has a new password", None, 6),
+            (0, Credentials, "has a new password", Some(Credentials), 0),
             (6, TimedOut(Connect), "responds", None, 6),
             (6, TimedOut(Pool), "has no login", None, 6),
             (

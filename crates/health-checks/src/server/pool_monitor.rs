@@ -45,14 +45,15 @@ pub struct PoolMonitor {
 #[derive(Clone, Copy, Debug, Default)]
 struct State {
     progress: Progress,
-    /// The latest run, if it found the pool full and no ping has had a prompt response since.
+    /// Set from a run that finds the pool full until a query gets a prompt response.
     full: Option<FullPool>,
 }
 
-/// A run that found the pool full.
+/// What the runs have found since the pool became full.
 #[derive(Clone, Copy, Debug)]
 struct FullPool {
-    found_at: Instant,
+    /// When the latest run failed.
+    failed_at: Instant,
     /// How long the run could wait for a response. A ping gets the same time once it has a connection.
     query_timeout: Duration,
 }
@@ -61,7 +62,7 @@ impl State {
     /// The time that a ping has for its query, if pings are due. They also end if the check is no longer run.
     fn due_ping(&self, now: Instant) -> Option<Duration> {
         let full = self.full?;
-        let age = now.saturating_duration_since(full.found_at);
+        let age = now.saturating_duration_since(full.failed_at);
         (age < self.progress.timeout).then_some(full.query_timeout)
     }
 
@@ -73,6 +74,14 @@ impl State {
         self.progress.record_response();
         if latency < self.ping_interval() {
             self.full = None;
+        }
+    }
+
+    /// An outage starts no pings, because they would fill an idle pool with logins that hang. But a pool that was full
+    /// before keeps them, because only a ping that is already in its queue sees the recovery in time.
+    fn record_outage(&mut self, now: Instant) {
+        if let Some(full) = &mut self.full {
+            full.failed_at = now;
         }
     }
 
@@ -150,14 +159,14 @@ impl PoolMonitor {
                 Ok(response)
             }
             Err(Failure::Other(error)) => {
-                // While the server is unreachable, new pings would fill the pool with logins that hang.
-                self.state.send_modify(|state| state.full = None);
+                let now = clock::instant();
+                self.state.send_modify(|state| state.record_outage(now));
                 Err(error)
             }
             Err(Failure::PoolFull(error)) => {
                 let now = clock::instant();
                 let full = FullPool {
-                    found_at: now,
+                    failed_at: now,
                     query_timeout: deadline.saturating_duration_since(start),
                 };
                 self.start_pings(pool, full);
@@ -351,6 +360,23 @@ mod tests {
         *lock(&queue.delay) = Duration::ZERO;
         fail(&monitor, FULL).await;
         assert_eq!(pings_in_an_hour().await, 1, "the response was prompt");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_pool_is_busy_again_as_soon_as_an_outage_ends() {
+        for (queue, expected) in [
+            (Duration::from_secs(2), ErrorKind::PoolBusy),
+            (Duration::MAX, ErrorKind::PoolStuck(MINUTE)),
+        ] {
+            let (monitor, pool) = monitor(Duration::MAX);
+            succeed(&monitor).await;
+            fail(&monitor, FULL).await;
+            for _ in 0..30 {
+                fail(&monitor, ErrorKind::Refused).await;
+            }
+            *lock(&pool.delay) = queue;
+            assert_eq!(fail(&monitor, FULL).await, expected);
+        }
     }
 
     #[tokio::test(start_paused = true)]
