@@ -260,6 +260,7 @@ impl ShutdownBuilder {
             policy: self.policy.clone(),
             plan: Mutex::default(),
             triggered: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
             begun: SetOnce::new(),
             announced: watch::Sender::new(false),
             startup: Mutex::default(),

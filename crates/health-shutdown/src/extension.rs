@@ -22,10 +22,9 @@ impl ShutdownExtension {
 
 impl Extension for ShutdownExtension {
     fn state(&self, state: &mut ExtensionState) {
-        if let Some(report) = self.report() {
-            state.shutdown_phase = report.phase;
-            // Kubernetes responds to failed liveness with the same signal as in a deployment.
-            state.has_failed = report.reason.is_failure() || !report.liveness_failures.is_empty();
+        if let Some(shutdown) = self.0.upgrade() {
+            state.shutdown_phase = shutdown.report().and_then(|report| report.phase);
+            state.has_failed = shutdown.has_failed.load(Ordering::Acquire);
         }
     }
 

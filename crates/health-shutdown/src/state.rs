@@ -38,6 +38,8 @@ pub(crate) struct Inner {
     pub(crate) plan: Mutex<Plan>,
     /// Whether a shutdown has been triggered. `begun` follows when readiness has failed.
     pub(crate) triggered: AtomicBool,
+    /// Whether a failure has caused the shutdown. Set before readiness fails, because a cluster then reads it.
+    pub(crate) has_failed: AtomicBool,
     pub(crate) begun: SetOnce<Arc<ShutdownProgress>>,
     /// `true` when a shutdown has begun; closed when the last handle is dropped.
     pub(crate) announced: watch::Sender<bool>,
@@ -140,6 +142,9 @@ impl Inner {
         self.arm_watchdog(Arc::clone(&progress));
         // Read now, because a stopping node counts as alive.
         let liveness = liveness_failures(&self.health);
+        // Kubernetes responds to failed liveness with the same signal as in a deployment.
+        let has_failed = reason.is_failure() || !liveness.is_empty();
+        self.has_failed.store(has_failed, Ordering::Release);
         let run_called = self.run_called.is_completed();
         progress.update(|report, _| {
             report.liveness_failures = liveness;
