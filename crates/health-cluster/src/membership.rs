@@ -9,6 +9,7 @@ pub(crate) mod member;
 pub(crate) mod member_list;
 #[cfg(feature = "peers")]
 pub(crate) mod peers;
+pub(crate) mod silence;
 #[cfg(feature = "dns")]
 pub(crate) mod srv;
 pub(crate) mod transport;

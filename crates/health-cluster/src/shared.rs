@@ -25,6 +25,7 @@ use crate::membership::aggregates::Aggregates;
 use crate::membership::event::{ClusterEvent, EventTracker};
 use crate::membership::member::{ConfigState, Heartbeat, Member, MemberId, Notices};
 use crate::membership::member_list::{MemberList, Source};
+use crate::membership::silence::SilentMembers;
 use crate::membership::transport::Responder;
 use crate::store::client::StoreClient;
 use crate::store::{StoreError, Timings};
@@ -87,6 +88,7 @@ pub(crate) struct State {
     pub(crate) discovery: Option<AbortHandle>,
     pub(crate) incidents: Incidents,
     pub(crate) events: EventTracker,
+    pub(crate) silent_members: SilentMembers,
     pub(crate) split_brain: SplitBrain,
     pub(crate) digests: DigestHistory,
     pub(crate) aggregates: Aggregates,

@@ -1,13 +1,16 @@
-//! Opens and logs incidents, and sends the events of the membership.
+//! Opens and logs incidents, logs silent members, and sends the events of the membership.
 
 use crate::clock;
 use crate::incidents::incident::{ClusterFault, Incident, IncidentChange};
+use crate::membership::member::Member;
+use crate::membership::silence::{SilenceChange, SilentMembers};
 use crate::shared::Shared;
 
 /// The leader logs incidents, so each is logged once. Without a leader the first member does.
 pub(crate) fn observe(shared: &Shared) {
     let faults = find_faults(shared);
     let cluster = shared.cluster_state();
+    log_silence(shared, &cluster.members);
     let first = cluster.members.iter().find(|member| member.is_present());
     let is_logger = cluster.leader.as_ref().or(first.map(|member| &member.id)) == Some(&cluster.id);
     let mut state = shared.lock();
@@ -36,6 +39,29 @@ pub(crate) fn observe(shared: &Shared) {
                 tracing::warn!(check, reason, members, "opened an incident");
             }
             IncidentChange::Ended(check) => tracing::info!(check, "closed the incident"),
+        }
+    }
+}
+
+/// A new leader also logs the members that are already silent, such as its predecessor.
+fn log_silence(shared: &Shared, members: &[Member]) {
+    let mut state = shared.lock();
+    if shared.leadership.epoch().is_none() {
+        state.silent_members = SilentMembers::default();
+        return;
+    }
+    // Without the store, the leader cannot tell whether the others still write their heartbeats.
+    if state.store_failure.is_some() {
+        return;
+    }
+    let changes = state.silent_members.observe(members);
+    drop(state);
+    for change in changes {
+        match change {
+            SilenceChange::FellSilent(member) => tracing::warn!(member, "a member fell silent"),
+            SilenceChange::Returned(member) => {
+                tracing::info!(member, "a silent member has returned");
+            }
         }
     }
 }
