@@ -622,3 +622,39 @@ tests:
             exp_annotations:
               summary: "the cluster health has no leader"
               description: "The jobs of the leader do not run. Check whether the members can reach their store."
+
+  - name: a job that keeps failing, and one whose third attempt succeeds
+    interval: 1m
+    input_series:
+      # Fails from the start, without any success, until 20 min. The member `b` restarts meanwhile.
+      - series: health_cluster_job_failing{instance="a", job="health", job_name="cleanup"}
+        values: 1x19 0x10
+      - series: health_cluster_job_failing{instance="b", job="health", job_name="cleanup"}
+        values: 1x4 0 1x13 0x10
+      # Fails from 5 min to 11 min.
+      - series: health_cluster_job_failing{instance="a", job="health", job_name="mail"}
+        values: 0x4 1x6 0x18
+      # In another cluster, a job with the same name fails from 5 min to 20 min.
+      - series: health_cluster_job_failing{instance="c", job="health", namespace="staging", job_name="cleanup"}
+        values: 0x4 1x14 0x10
+    alert_rule_test:
+      - { alertname: HealthClusterJobFailing, eval_time: 9m, exp_alerts: [] }
+      - alertname: HealthClusterJobFailing
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: health, job_name: cleanup }
+            exp_annotations:
+              summary: "the job cleanup of the cluster health has been failing for 10 min"
+              description: "The check `cluster` on any member says what happened, and when the next attempt is due. The log of the member that ran the job has the error."
+      - alertname: HealthClusterJobFailing
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: health, job_name: cleanup }
+            exp_annotations:
+              summary: "the job cleanup of the cluster health has been failing for 10 min"
+              description: "The check `cluster` on any member says what happened, and when the next attempt is due. The log of the member that ran the job has the error."
+          - exp_labels: { severity: warning, job: health, namespace: staging, job_name: cleanup }
+            exp_annotations:
+              summary: "the job cleanup of the cluster health has been failing for 10 min"
+              description: "The check `cluster` on any member says what happened, and when the next attempt is due. The log of the member that ran the job has the error."
+      - { alertname: HealthClusterJobFailing, eval_time: 21m, exp_alerts: [] }

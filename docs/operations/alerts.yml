@@ -165,6 +165,15 @@ groups:
           summary: "the cluster {{ $labels.job }} has no leader"
           description: "The jobs of the leader do not run. Check whether the members can reach their store."
 
+      # The time of the last success would miss a job that has never succeeded.
+      - alert: HealthClusterJobFailing
+        expr: max by (job, namespace, app, job_name) (health_cluster_job_failing) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "the job {{ $labels.job_name }} of the cluster {{ $labels.job }} has been failing for 10 min"
+          description: "The check `cluster` on any member says what happened, and when the next attempt is due. The log of the member that ran the job has the error."
+
   - name: health-endpoint
     rules:
       # The instance of a probe is a URL. Its host and port identify a node in maintenance.
