@@ -19,6 +19,7 @@ use crate::driver::{Driver, Heartbeats, incidents};
 use crate::extension::ClusterExtension;
 use crate::leader::context::{Context, NAME};
 use crate::leader::leadership::TermPublisher;
+use crate::leader::turns::Turns;
 use crate::membership::member::MemberId;
 #[cfg(feature = "peers")]
 use crate::membership::peers::{self, PeerTls};
@@ -305,6 +306,7 @@ impl ClusterBuilder {
             wake_election: Notify::new(),
             wake_heartbeats: Notify::new(),
             jobs: Mutex::default(),
+            turns: Turns::default(),
         };
         let shared = Arc::new(Shared {
             health: WeakHealth::new(&health),

@@ -9,6 +9,7 @@ use tokio::sync::{broadcast, watch};
 
 use crate::leader::job::{Job, JobError};
 use crate::leader::job_status::OwnJob;
+use crate::leader::leadership::StopCause;
 use crate::leader::supervisor;
 use crate::membership::event::ClusterEvent;
 use crate::membership::member::Member;
@@ -137,7 +138,7 @@ impl Cluster {
     /// The member asks its jobs to stop, and releases the lease when they have returned. It is not elected again for
     /// the duration of one lease.
     pub fn step_down(&self) {
-        self.shared.leadership.step_down();
+        self.shared.leadership.step_down(StopCause::Planned);
     }
 
     /// Leaves the cluster: asks the jobs to stop, hands over, and removes this member from the list of members.

@@ -11,12 +11,11 @@ pub(crate) mod incidents;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
-use health_core::model::Lifecycle;
 use health_core::{EventKind, Probe, Reporter, Subscription};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use crate::leader::context::NAME;
-use crate::leader::leadership::{Stop, TermPublisher};
+use crate::leader::leadership::TermPublisher;
 use crate::membership::member_list::Source;
 use crate::membership::transport::Transport;
 use crate::shared::Shared;
@@ -87,13 +86,7 @@ fn detach(shared: &Shared) {
 async fn follow_node(shared: &Shared, budgets: &Budgets<'_>, mut events: Subscription) {
     budgets.arm();
     loop {
-        let is_stopping = shared
-            .health
-            .upgrade()
-            .is_none_or(|health| health.lifecycle() >= Lifecycle::Stopping);
-        if is_stopping && !shared.leadership.is_retiring() {
-            shared.leadership.request(Stop::Retire);
-        }
+        shared.context.follow_shutdown();
         let Some(event) = events.next().await else {
             return;
         };

@@ -106,11 +106,15 @@ fn metrics(state: &ClusterState, is_leader: bool) -> Vec<Metric> {
 
 /// The label is `job_name`, because Prometheus reserves `job`.
 #[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]
-fn job_metrics(shared: &Shared) -> [Metric; 2] {
-    let successes = shared
-        .cluster_jobs()
-        .into_iter()
-        .filter_map(|(name, job)| Some(([name], job.state.rounds?.succeeded_ms? as f64 / 1000.0)));
+fn job_metrics(shared: &Shared) -> [Metric; 3] {
+    let statuses = shared.cluster_jobs();
+    let failing = statuses
+        .iter()
+        .map(|(name, job)| ([name], f64::from(job.problem().is_some())));
+    let successes = statuses.iter().filter_map(|(name, job)| {
+        let succeeded_ms = job.state.rounds.as_ref()?.succeeded_ms?;
+        Some(([name], succeeded_ms as f64 / 1000.0))
+    });
     let jobs = shared.context.jobs();
     let counts = jobs.iter().flat_map(|(name, job)| {
         let counts = job.round_counts.iter();
@@ -119,7 +123,7 @@ fn job_metrics(shared: &Shared) -> [Metric; 2] {
     [
         Metric::counter(
             "health_cluster_job_rounds_total",
-            "Rounds of a job on this member, by result.",
+            "Attempts of a job on this member, by result.",
         )
         .series(["job_name", "result"], counts),
         Metric::gauge(
@@ -127,18 +131,23 @@ fn job_metrics(shared: &Shared) -> [Metric; 2] {
             "When a round of a job last succeeded on any member.",
         )
         .series(["job_name"], successes),
+        Metric::gauge(
+            "health_cluster_job_failing",
+            "1 while the check `cluster` reports a job.",
+        )
+        .series(["job_name"], failing),
     ]
 }
 
 fn job_row((name, job): (String, JobStatus)) -> Row {
-    let (problem, rounds) = (job.problem(), job.state.rounds);
+    let problem = job.problem();
     let status = match problem {
         Some(_) => CheckStatus::Degraded,
         None => CheckStatus::Healthy,
     };
-    let message = match (problem, rounds) {
-        // The text of the rounds includes their failure.
-        (Some(problem), Some(rounds)) if rounds.failure.as_ref() != Some(&problem) => {
+    let message = match (problem, job.state.rounds) {
+        // The text of the rounds includes their problem.
+        (Some(problem), Some(rounds)) if rounds.problem().as_ref() != Some(&problem) => {
             format!("{problem}; {rounds}")
         }
         (_, Some(rounds)) => rounds.to_string(),

@@ -1,5 +1,6 @@
 //! Elects a leader, and runs its jobs.
 
+mod attempt;
 pub(crate) mod context;
 pub(crate) mod election;
 pub(crate) mod job;
@@ -10,3 +11,4 @@ mod runner;
 pub(crate) mod schedule;
 pub(crate) mod stability;
 pub(crate) mod supervisor;
+pub(crate) mod turns;

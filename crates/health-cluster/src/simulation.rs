@@ -7,9 +7,11 @@
     reason = "it reads the paused clock, and spawns processes"
 )]
 
+mod bad_rounds;
 #[cfg(feature = "config")]
 mod config;
 mod rounds;
+mod service;
 mod world;
 
 use std::ops::Range;

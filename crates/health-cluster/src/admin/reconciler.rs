@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::desired::{DesiredState, Maintenance};
 use super::state::Applied;
 use super::store;
+use crate::leader::leadership::StopCause;
 use crate::shared::Shared;
 use crate::store::{StoreError, keys};
 
@@ -124,7 +125,7 @@ pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
     }
     if desired.step_down > applied.step_down && desired.step_down == shared.leadership.epoch() {
         applied.step_down = desired.step_down;
-        shared.leadership.step_down();
+        shared.leadership.step_down(StopCause::Planned);
     }
     let notices = &mut shared.lock().notices;
     if desired.revision.max(announced) > notices.revision {

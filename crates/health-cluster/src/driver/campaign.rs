@@ -6,7 +6,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::leader::context::Context;
 use crate::leader::election::{Candidacy, Election, ElectionAction, ElectionEvent, LeaseRecord};
-use crate::leader::leadership::{Stop, TermPublisher};
+use crate::leader::leadership::{Stop, StopCause, TermPublisher};
 use crate::store::{StoreError, keys};
 
 /// Campaigns until the member leaves. A phase that does not apply returns at once.
@@ -35,8 +35,8 @@ pub(super) async fn run(context: &Context, terms: &TermPublisher, member: impl C
 pub(super) trait Callbacks {
     /// What the election needs to know at this moment.
     fn candidacy(&mut self) -> Candidacy;
-    /// Whether this leader should make way for a fitter member.
-    fn should_hand_over(&mut self) -> bool;
+    /// Why this leader should make way for a fitter member, if it should.
+    fn handover_cause(&mut self) -> Option<StopCause>;
     /// How long to wait instead of `pause` before the next step.
     fn pause(&self, pause: Duration) -> Duration;
     /// Reports the leader's record and its expiry, before the jobs learn of a new term.
@@ -71,8 +71,11 @@ impl<M: Callbacks> Campaign<'_, M> {
     /// Renews the lease until it is lost, this member is asked to stop, or another member is fitter.
     async fn lead(&mut self) {
         while self.leads() && self.wait_unless(self.terms.stop_pending()).await {
-            if self.leads() && self.member.should_hand_over() {
+            if self.leads()
+                && let Some(cause) = self.member.handover_cause()
+            {
                 tracing::info!("handing over to a member that is healthier or has more jobs");
+                self.context.leadership.step_down(cause);
                 return;
             }
             self.renew().await;
@@ -85,7 +88,7 @@ impl<M: Callbacks> Campaign<'_, M> {
             return;
         };
         let leadership = &self.context.leadership;
-        leadership.step_down();
+        leadership.step_down(StopCause::Planned);
         while self.epoch() == Some(epoch) && self.wait_unless(leadership.work_stopped()).await {
             // Renewing a term that has expired during the wait would begin a new one.
             if self.epoch() == Some(epoch) {

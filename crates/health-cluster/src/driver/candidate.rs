@@ -9,6 +9,7 @@ use super::campaign::Callbacks;
 use super::check::ClusterCheck;
 use crate::clock::millis;
 use crate::leader::election::{Candidacy, LeaseRecord};
+use crate::leader::leadership::StopCause;
 use crate::membership::member::{Fitness, Rank};
 use crate::shared::Shared;
 use crate::store::StoreError;
@@ -74,14 +75,14 @@ impl Callbacks for Candidate<'_> {
 
     /// A failing check must last for a lease, because a handover interrupts the jobs. Maintenance, and a member with
     /// more jobs, are reasons at once.
-    fn should_hand_over(&mut self) -> bool {
+    fn handover_cause(&mut self) -> Option<StopCause> {
         let now = self.shared.clock.now();
         self.compare(now);
-        self.outranked_since.is_some_and(|since| {
-            now >= since + self.shared.timings.lease
-                || self.shared.member().maintenance.is_some()
-                || self.has_fitter(Fitness::Ready, now)
-        })
+        let since = self.outranked_since?;
+        if self.shared.member().maintenance.is_some() || self.has_fitter(Fitness::Ready, now) {
+            return Some(StopCause::Planned);
+        }
+        (now >= since + self.shared.timings.lease).then_some(StopCause::Failure)
     }
 
     /// The first candidates take turns to read often, so that one of them takes over at once when the leader hands over.

@@ -40,7 +40,6 @@ impl<'a> ClusterCheck<'a> {
 
     /// Reports each change, and sends a heartbeat once per lease.
     pub(super) fn report(&mut self) {
-        let job_error = self.take_job_error();
         let jobs = self.shared.cluster_jobs();
         let job_problems = jobs
             .iter()
@@ -50,7 +49,7 @@ impl<'a> ClusterCheck<'a> {
         if leader.is_some() {
             (self.leader_known_at, self.failure) = (now, None);
         }
-        let mut outcome = self.outcome(&state, job_problems, now);
+        let outcome = self.outcome(&state, job_problems, now);
         let is_logged = std::mem::replace(&mut self.status, outcome.status()) != outcome.status();
         if is_logged {
             outcome.message().clone_into(&mut state.logged_reason);
@@ -58,14 +57,6 @@ impl<'a> ClusterCheck<'a> {
             state.logged_reason.clear();
         }
         drop(state);
-        match job_error {
-            Some((_, error)) if is_logged && self.status == Status::Degraded => {
-                outcome = outcome.with_error(error);
-            }
-            // Another problem came first.
-            Some((job, error)) => tracing::error!(job, error, "the job failed"),
-            None => {}
-        }
         let reported = Some((outcome.message().to_owned(), epoch));
         if self.reported != reported {
             (self.reported, self.reported_at) = (reported, now);
@@ -75,13 +66,6 @@ impl<'a> ClusterCheck<'a> {
             self.reported_at = now;
             self.reporter.beat();
         }
-    }
-
-    /// The name and the error of a job whose failure is for this check to log.
-    fn take_job_error(&self) -> Option<(String, String)> {
-        let mut jobs = self.shared.context.jobs();
-        jobs.iter_mut()
-            .find_map(|(name, job)| Some((name.clone(), job.unlogged_error.take()?)))
     }
 
     fn outcome(

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use health_core::integration::{Redaction, WeakHealth, lock};
+use health_core::integration::{Redaction, WeakHealth, extension_state, lock};
+use health_core::model::Lifecycle;
 use health_core::{CheckState, CheckStatus};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::job_status::{JobStates, OwnJob};
-use super::leadership::{Leadership, Stop};
+use super::leadership::{Leadership, Standing, Stop, StopCause};
+use super::turns::Turns;
 use crate::clock::Clock;
 use crate::membership::member::MemberId;
 use crate::store::Timings;
@@ -31,6 +33,7 @@ pub(crate) struct Context {
     pub(crate) wake_election: Notify,
     pub(crate) wake_heartbeats: Notify,
     pub(crate) jobs: Mutex<BTreeMap<String, OwnJob>>,
+    pub(crate) turns: Turns,
 }
 
 impl Context {
@@ -50,15 +53,39 @@ impl Context {
     }
 
     pub(crate) fn job_states(&self) -> JobStates {
+        let now_ms = self.clock.unix_ms();
         let jobs = self.jobs();
         jobs.iter()
-            .map(|(name, job)| (name.clone(), job.state.clone()))
+            .map(|(name, job)| (name.clone(), job.state_at(now_ms)))
             .collect()
+    }
+
+    /// Where this member stands in the term `epoch`. A job may hear of a shutdown before the member's task does, so
+    /// this looks at the node too.
+    pub(crate) fn standing(&self, epoch: u64) -> Standing {
+        self.follow_shutdown();
+        self.leadership.standing(epoch)
+    }
+
+    /// Retires this member if its node is shutting down.
+    pub(crate) fn follow_shutdown(&self) {
+        let health = self.health.upgrade();
+        let is_stopping = health.is_none_or(|health| health.lifecycle() >= Lifecycle::Stopping);
+        if is_stopping && !self.leadership.is_retiring() {
+            self.leadership.request(Stop::Retire, self.stop_cause());
+        }
+    }
+
+    fn stop_cause(&self) -> StopCause {
+        match self.health.upgrade() {
+            Some(health) if extension_state(&health).has_failed => StopCause::Failure,
+            _ => StopCause::Planned,
+        }
     }
 
     /// Hands over permanently. Waits for the jobs, and drops those that still run after `limit`.
     pub(crate) async fn drain(&self, limit: Duration) -> Result<(), String> {
-        self.leadership.request(Stop::Retire);
+        self.leadership.request(Stop::Retire, self.stop_cause());
         let stopped = timeout(limit, self.leadership.work_stopped()).await;
         if stopped.is_err() {
             self.leadership.request_drop();
@@ -72,7 +99,7 @@ impl Context {
 
     /// Ends the membership. Waits for the jobs, and then at most for a lease.
     pub(crate) async fn leave(&self) {
-        self.leadership.request(Stop::Leave);
+        self.leadership.request(Stop::Leave, self.stop_cause());
         self.leadership.work_stopped().await;
         let _ = timeout(self.timings.lease, self.leadership.closed()).await;
     }

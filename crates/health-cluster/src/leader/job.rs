@@ -1,7 +1,7 @@
 //! The definition of a job, and the handle of a round.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -9,11 +9,12 @@ use health_core::BoxError;
 use health_core::integration::{MAX_NAME, TaskOutput, Worker, debug_as_sentence};
 use thiserror::Error;
 
-use super::leadership::Leadership;
+use super::context::Context;
+use super::leadership::Standing;
 
-/// The user's code. It is called once for each round, or for each start of an endless job.
+/// The user's code. It is called once for each attempt.
 pub(crate) type Work =
-    Box<dyn FnMut(Worker, u64, Leadership) -> BoxFuture<'static, Result<(), BoxError>> + Send>;
+    Box<dyn FnMut(Worker, u64, Weak<Context>) -> BoxFuture<'static, Result<(), BoxError>> + Send>;
 
 /// Work that runs only on the leader of a cluster. Pass it to [`Cluster::spawn_job`](crate::Cluster::spawn_job).
 ///
@@ -43,20 +44,22 @@ impl Job {
     ///
     /// `round` returns `()` or `Ok(())` when its work is done; `?` works with any error. A new job runs at once.
     ///
-    /// | the last round | the next one is due |
+    /// | the last attempt | the next one is due |
     /// |---|---|
     /// | succeeded | one period after the last one began |
-    /// | returned an error, panicked, or exceeded its timeout | one period after the last one ended |
-    /// | was interrupted by a handover, a crash or a lost lease | at once, on the next leader |
-    /// | was interrupted by three crashes or lost leases in a row | one period later, because it counts as failed |
+    /// | failed: it returned an error, panicked, or exceeded its timeout | after a backoff of 1 minute, then 4, 16 and so on; no sooner than the attempt ran, and no later than a period. A new leader uses 1 minute once. |
+    /// | was lost to a crash, a lost lease, or a handover or shutdown that a failure caused | at once, twice; then after 15 minutes, after an hour, and after an hour or a period, whichever is longer |
+    /// | was handed over for any other reason | at once, on the next leader |
     ///
-    /// An overdue round runs once, however many periods were missed. From a failed round until the next successful
-    /// one, the check `cluster` is degraded on all members.
+    /// Only a success resets these counts. An overdue round runs once, however many periods were missed.
     ///
-    /// A round runs **at least once**, so it must be safe to repeat. If `period` is below a minute, the start of a
-    /// round is not stored, so each new leader may run one at once, and crashes are not counted.
+    /// The check `cluster` is degraded on all members from a failure or a third loss until the next success. It also
+    /// reports a round that is still unfinished after its timeout plus its period, or plus a minute if that is longer.
     ///
-    /// This is not a cron: there is no time of day, no calendar, no queue, and no retry before the next period.
+    /// A round runs **at least once**, and is repeated after an error too, so it must be safe to repeat. If `period` is
+    /// below a minute, only the first attempt of each leader is stored, so a new leader may run a round early.
+    ///
+    /// This is not a cron: there is no time of day, no calendar and no queue.
     ///
     /// # Examples
     ///
@@ -81,11 +84,11 @@ impl Job {
     where
         W: Future<Output: TaskOutput> + Send + 'static,
     {
-        let work = move |worker, epoch, leadership| {
+        let work = move |worker, epoch, context| {
             round(Round {
                 worker: Arc::new(worker),
                 epoch,
-                leadership,
+                context,
             })
         };
         JobBuilder::new(name.into(), Some(period), work)
@@ -95,12 +98,11 @@ impl Job {
     ///
     /// Use it for a consumer or a controller. `work` receives a [`Worker`] and the [epoch](crate::Cluster::epoch).
     ///
-    /// `work` waits in [`Worker::idle`], which returns `None` when it is time to hand over. If it returns `()` or
-    /// `Ok(())`, it is done until this member is elected again.
+    /// `work` waits in [`Worker::idle`], which returns `None` when it is time to hand over. Then `work` returns.
     ///
-    /// If it returns an error, panics or hangs, it restarts after a backoff of half a lease, which doubles up to four
-    /// leases (7.5 s to 60 s by default). The check `cluster` is then degraded on all members until the job returns
-    /// `Ok`, the term ends, or the job has run for its timeout plus a minute.
+    /// The job has failed if it returns earlier, even with `Ok`, or if it panics or hangs. It restarts after a backoff
+    /// of half a lease, which doubles up to four leases (7.5 s to 60 s by default). The check `cluster` is degraded on
+    /// all members until the term ends, or the job has run for its timeout plus a minute.
     ///
     /// # Examples
     ///
@@ -134,13 +136,13 @@ impl JobBuilder {
     fn new<W>(
         name: String,
         period: Option<Duration>,
-        mut work: impl FnMut(Worker, u64, Leadership) -> W + Send + 'static,
+        mut work: impl FnMut(Worker, u64, Weak<Context>) -> W + Send + 'static,
     ) -> Self
     where
         W: Future<Output: TaskOutput> + Send + 'static,
     {
-        let work: Work = Box::new(move |worker, epoch, lease| {
-            let work = work(worker, epoch, lease);
+        let work: Work = Box::new(move |worker, epoch, context| {
+            let work = work(worker, epoch, context);
             Box::pin(async { work.await.into_result() })
         });
         Self(Job {
@@ -175,7 +177,7 @@ impl fmt::Debug for Job {
 pub struct Round {
     worker: Arc<Worker>,
     epoch: u64,
-    leadership: Leadership,
+    context: Weak<Context>,
 }
 
 impl Round {
@@ -190,9 +192,10 @@ impl Round {
     ///
     /// # Errors
     ///
-    /// Fails once a handover has begun, the lease is lost, or the round has ended or exceeded its timeout.
+    /// Fails once a handover or a shutdown has begun, the lease is lost, or the round has ended or exceeded its timeout.
     pub fn proceed(&self) -> Result<(), Interrupted> {
-        if self.worker.is_stopping() || !self.leadership.may_work(self.epoch) {
+        let context = self.context.upgrade().ok_or(Interrupted(()))?;
+        if self.worker.is_stopping() || context.standing(self.epoch) != Standing::Leading {
             return Err(Interrupted(()));
         }
         Ok(())

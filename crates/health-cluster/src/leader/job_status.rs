@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::schedule::Unfinished;
 use crate::clock::rfc3339;
 
 /// The jobs of a member by name, as it publishes them.
@@ -29,25 +30,54 @@ impl JobState {
         let failure = || self.rounds.as_ref()?.failure.as_ref();
         self.problem.as_ref().or_else(failure)
     }
+
+    /// What is wrong with the job, and what happens next.
+    fn describe_problem(&self) -> Option<String> {
+        let of_rounds = || self.rounds.as_ref()?.problem();
+        self.problem.clone().or_else(of_rounds)
+    }
 }
 
 /// The rounds of a periodic job. Times are Unix milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Rounds {
-    /// How the last round with a result failed.
+    /// Why the job is failing.
     pub(crate) failure: Option<String>,
+    /// The first attempt of a round that has been unfinished for too long.
+    pub(crate) overdue_since_ms: Option<u64>,
+    /// When the latest attempt of this term ended. A change makes the leader publish the new due time.
+    pub(crate) ended_ms: Option<u64>,
     pub(crate) succeeded_ms: Option<u64>,
-    /// `None` while a round runs.
+    /// Whether this leader has seen that success, instead of reading it from the record.
+    pub(crate) has_succeeded_in_term: bool,
+    /// `None` while an attempt runs.
     pub(crate) due_ms: Option<u64>,
+}
+
+impl Rounds {
+    /// What is wrong and what happens next, as the end of a sentence that begins with the job.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let what = match (&self.failure, self.overdue_since_ms) {
+            (Some(failure), _) => failure.clone(),
+            (None, Some(since)) => format!("has been unfinished since {}", rfc3339(since)),
+            (None, None) => return None,
+        };
+        Some(match self.due_ms {
+            Some(at) => format!("{what}, and the next attempt is due at {}", rfc3339(at)),
+            None => format!("{what}, and an attempt is running"),
+        })
+    }
 }
 
 impl fmt::Display for Rounds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (&self.failure, self.succeeded_ms) {
-            (Some(failure), _) => write!(f, "the last round {failure}"),
-            (None, Some(at)) => write!(f, "the last round succeeded at {}", rfc3339(at)),
-            (None, None) => write!(f, "no earlier result is stored"),
+        if let Some(problem) = self.problem() {
+            return write!(f, "the last round {problem}");
+        }
+        match self.succeeded_ms {
+            Some(at) => write!(f, "the last round succeeded at {}", rfc3339(at)),
+            None => write!(f, "no earlier result is stored"),
         }?;
         match self.due_ms {
             Some(at) => write!(f, "; the next round is due at {}", rfc3339(at)),
@@ -61,12 +91,11 @@ impl fmt::Display for Rounds {
 pub(crate) struct OwnJob {
     pub(crate) timeout: Duration,
     pub(crate) state: JobState,
-    /// The rounds of a periodic job on this member, by result.
+    pub(crate) unfinished: Option<Unfinished>,
+    /// The attempts of a periodic job on this member, by result.
     pub(crate) round_counts: BTreeMap<&'static str, u64>,
     /// Whether the job had to be dropped during the member's last handover.
     pub(crate) was_dropped: bool,
-    /// The error of a failure that the check `cluster` has yet to log.
-    pub(crate) unlogged_error: Option<String>,
 }
 
 impl OwnJob {
@@ -80,6 +109,16 @@ impl OwnJob {
             round_counts,
             ..Self::default()
         }
+    }
+
+    /// The state to publish. The leader's clock alone decides whether a round is overdue, so all members agree.
+    pub(crate) fn state_at(&self, now_ms: u64) -> JobState {
+        let mut state = self.state.clone();
+        if let Some(rounds) = &mut state.rounds {
+            let overdue = self.unfinished.filter(|round| now_ms > round.deadline_ms);
+            rounds.overdue_since_ms = overdue.map(|round| round.since_ms);
+        }
+        state
     }
 }
 
@@ -104,7 +143,7 @@ impl JobStatus {
                 "of `{member}` is not running, because the leader does not have it"
             )),
             (true, None) => Some("is not running, because no member has it".to_owned()),
-            (false, Some(_)) => self.state.fault().cloned(),
+            (false, Some(_)) => self.state.describe_problem(),
             (false, None) => None,
         }
     }
@@ -141,12 +180,15 @@ impl ClusterJobs {
             job.state.problem = None;
             match leader.map(|jobs| jobs.get(name)) {
                 Some(Some(state)) => {
-                    (job.led_at, job.is_missing) = (now, false);
+                    job.led_at = now;
+                    job.is_missing = false;
                     job.state.problem.clone_from(&state.problem);
                     if let Some(mut rounds) = state.rounds.clone() {
-                        // A new leader does not know the successes of a job that does not store them.
-                        let known = job.state.rounds.and_then(|before| before.succeeded_ms);
-                        rounds.succeeded_ms = rounds.succeeded_ms.max(known);
+                        // The record of a job with a short period lacks its latest successes.
+                        if !rounds.has_succeeded_in_term {
+                            let known = job.state.rounds.and_then(|before| before.succeeded_ms);
+                            rounds.succeeded_ms = rounds.succeeded_ms.max(known);
+                        }
                         job.state.rounds = Some(rounds);
                     }
                 }
@@ -163,6 +205,7 @@ mod tests {
     use super::*;
 
     const ON_WORKER: &str = "of `worker` is not running, because the leader does not have it";
+    const RUNNING: &str = ", and an attempt is running";
     const NOWHERE: &str = "is not running, because no member has it";
 
     /// A leader without the job `a`, or one that publishes `state` for it.
@@ -227,7 +270,33 @@ mod tests {
                 cluster.observe(&[("worker", &member)], leader.as_ref(), grace, now);
             }
             let actual = cluster.jobs.get("a").and_then(JobStatus::problem);
-            assert_eq!(actual.as_deref(), problem, "{steps}");
+            let actual = actual.as_deref().map(|text| text.trim_end_matches(RUNNING));
+            assert_eq!(actual, problem, "{steps}");
+        }
+    }
+
+    #[test]
+    fn a_new_success_replaces_the_time_of_the_last_one_and_an_older_record_does_not() {
+        let mut cluster = ClusterJobs::default();
+        for (published_ms, has_succeeded_in_term, expected_ms) in [
+            (50, false, 50),
+            // The clock is far ahead.
+            (9_000, true, 9_000),
+            (9_000, false, 9_000),
+            (70, true, 70),
+            (60, false, 70),
+        ] {
+            let rounds = Some(Rounds {
+                succeeded_ms: Some(published_ms),
+                has_succeeded_in_term,
+                ..Rounds::default()
+            });
+            let problem = None;
+            let jobs = [("a".to_owned(), JobState { problem, rounds })].into();
+            let time = Duration::ZERO;
+            cluster.observe(&[("worker", &jobs)], Some(&jobs), time, time);
+            let rounds = cluster.jobs["a"].state.rounds.as_ref().unwrap();
+            assert_eq!(rounds.succeeded_ms, Some(expected_ms), "{published_ms}");
         }
     }
 }

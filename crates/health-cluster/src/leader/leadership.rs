@@ -23,11 +23,41 @@ pub(crate) enum Stop {
     Leave,
 }
 
+/// Why a member stops its jobs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum StopCause {
+    /// Such as a signal, maintenance, an operator, or a member with more jobs.
+    #[default]
+    Planned,
+    /// A check has failed, or the node shuts down for a failure. A job may have caused that.
+    Failure,
+}
+
+/// Where this member stands in a term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    Leading,
+    /// The term is valid, but its handover has begun.
+    Stopping(StopCause),
+    Over,
+}
+
+/// Why a job does no more work in a term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Halt {
+    Handover,
+    TermOver,
+    /// The job blocks its thread, so its last call cannot be dropped.
+    ThreadBlocked,
+}
+
 #[derive(Debug, Default)]
 struct State {
     term: Option<Term>,
     /// The strongest request so far.
     stop: Option<Stop>,
+    /// The cause of the request that began the handover.
+    cause: StopCause,
     /// Whether the election has yet to act on `stop`.
     is_pending: bool,
     /// Whether the node cannot wait any longer for jobs that were asked to stop.
@@ -41,6 +71,10 @@ impl State {
 
     fn is_stopping(&self, epoch: u64) -> bool {
         self.stop >= Some(Stop::StepDown(Some(epoch)))
+    }
+
+    fn is_handing_over(&self) -> bool {
+        self.epoch().is_some_and(|epoch| self.is_stopping(epoch))
     }
 }
 
@@ -137,24 +171,35 @@ impl Leadership {
         let _ = self.state.subscribe().wait_for(condition).await;
     }
 
-    /// Returns a guard that delays a handover; `None` if the term `epoch` is over, or its handover has begun.
-    pub(crate) async fn begin_work(&self, epoch: u64) -> Option<RwLockReadGuard<'_, ()>> {
+    /// Returns a guard that delays a handover, unless the term `epoch` is over or its handover has begun.
+    pub(crate) async fn begin_work(&self, epoch: u64) -> Result<RwLockReadGuard<'_, ()>, Halt> {
         let working = self.working.read().await;
+        match self.standing(epoch) {
+            Standing::Leading => Ok(working),
+            Standing::Stopping(_) => Err(Halt::Handover),
+            Standing::Over => Err(Halt::TermOver),
+        }
+    }
+
+    /// Where this member stands in the term `epoch` at this moment.
+    pub(crate) fn standing(&self, epoch: u64) -> Standing {
+        if self.remaining(epoch).is_zero() {
+            return Standing::Over;
+        }
         let state = self.state.borrow();
-        (state.epoch() == Some(epoch) && !state.is_stopping(epoch)).then_some(working)
+        if state.is_stopping(epoch) {
+            Standing::Stopping(state.cause)
+        } else {
+            Standing::Leading
+        }
     }
 
-    /// Whether the term `epoch` is valid at this moment, and its handover has not begun.
-    pub(crate) fn may_work(&self, epoch: u64) -> bool {
-        self.epoch() == Some(epoch) && !self.state.borrow().is_stopping(epoch)
-    }
-
-    /// Awaits `work`. Returns `None`, and drops it, when the term `epoch` is over.
-    pub(crate) async fn during<F: Future>(&self, epoch: u64, work: F) -> Option<F::Output> {
+    /// Awaits `work`, or drops it when the term `epoch` is over.
+    pub(crate) async fn during<F: Future>(&self, epoch: u64, work: F) -> Result<F::Output, Halt> {
         tokio::select! {
             biased;
-            () = self.clone().ended(epoch) => None,
-            output = work => Some(output),
+            () = self.clone().ended(epoch) => Err(Halt::TermOver),
+            output = work => Ok(output),
         }
     }
 
@@ -164,17 +209,20 @@ impl Leadership {
     }
 
     /// Requests a handover. The jobs learn of it at once, even while the election waits for the store.
-    pub(crate) fn request(&self, stop: Stop) {
+    pub(crate) fn request(&self, stop: Stop, cause: StopCause) {
         self.state.send_modify(|state| {
+            if !state.is_handing_over() {
+                state.cause = cause;
+            }
             state.stop = state.stop.max(Some(stop));
             state.is_pending = true;
         });
     }
 
     /// Requests the end of the current term.
-    pub(crate) fn step_down(&self) {
+    pub(crate) fn step_down(&self, cause: StopCause) {
         let epoch = self.state.borrow().epoch();
-        self.request(Stop::StepDown(epoch));
+        self.request(Stop::StepDown(epoch), cause);
     }
 
     /// From now on, drops the jobs as soon as they are asked to stop.
@@ -281,12 +329,29 @@ mod tests {
         let until = clock.now() + Duration::from_secs(3);
         terms.publish(Some(Term { epoch: 1, until }));
         let leadership = terms.leadership();
-        assert!(leadership.begin_work(1).await.is_some());
-        leadership.step_down();
-        assert!(leadership.begin_work(1).await.is_none());
+        assert!(leadership.begin_work(1).await.is_ok());
+        leadership.step_down(StopCause::Planned);
+        assert_eq!(leadership.begin_work(1).await.err(), Some(Halt::Handover));
         terms.publish(Some(Term { epoch: 2, until }));
-        assert!(leadership.begin_work(2).await.is_some());
+        assert!(leadership.begin_work(2).await.is_ok());
         terms.publish(None);
-        assert!(leadership.begin_work(2).await.is_none());
+        assert_eq!(leadership.begin_work(2).await.err(), Some(Halt::TermOver));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_request_of_a_term_is_the_cause_of_its_handover() {
+        use StopCause::{Failure, Planned};
+        let clock = Arc::new(Clock::new());
+        let terms = TermPublisher::new(Arc::clone(&clock));
+        let leadership = terms.leadership();
+        let until = clock.now() + Duration::from_secs(3);
+        for (epoch, first, second) in [(1, Failure, Planned), (2, Planned, Failure)] {
+            terms.publish(Some(Term { epoch, until }));
+            assert_eq!(leadership.standing(epoch), Standing::Leading);
+            leadership.step_down(first);
+            leadership.step_down(second);
+            assert_eq!(leadership.standing(epoch), Standing::Stopping(first));
+        }
+        assert_eq!(leadership.standing(1), Standing::Over);
     }
 }

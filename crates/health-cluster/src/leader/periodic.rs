@@ -1,66 +1,55 @@
 //! Runs the rounds of a periodic job in one term, and keeps its record in the store.
-//!
-//! A function that returns an `Option` returns `None` when the term is over.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
 use super::context::Context;
 use super::job_status::Rounds;
-use super::runner::{Exit, JobPublisher, Runner};
-use super::schedule::RoundRecord;
+use super::leadership::{Halt, Standing};
+use super::runner::{JobPublisher, Runner};
+use super::schedule::{Ending, RoundRecord};
+use super::turns::Turn;
 use crate::clock::{millis, rfc3339};
 use crate::store::{StoreError, Version, keys};
 
-/// A job with a shorter period stores only changes of its result.
+/// A job with a shorter period stores only the first attempt of a term, interruptions, and changes of its result.
 const MIN_STORED_PERIOD: Duration = Duration::from_secs(60);
 /// How long a result may still take to be stored when a handover cannot wait any longer.
 const LAST_WRITE: Duration = Duration::from_secs(1);
 
-/// Runs each round when it is due. Returns `Some` when a handover has begun.
-pub(super) async fn run(runner: &mut Runner<'_>, period: Duration, epoch: u64) -> Option<()> {
-    let (lease, clock) = (&runner.context.leadership, &runner.context.clock);
-    let mut schedule = Schedule {
-        context: runner.context,
-        publisher: runner.publisher,
-        key: format!("{}{}", keys::JOBS, runner.job.name),
-        period,
-        epoch,
-        record: RoundRecord::default(),
-        version: None,
-        due_at: Duration::ZERO,
-    };
-    lease.during(epoch, schedule.load()).await?;
-    let rounds = schedule.publish(Some(schedule.due_in()));
-    let job = &runner.job.name;
-    if let Some(started) = schedule.record.interrupted_start().map(rfc3339) {
-        tracing::info!(
-            job,
-            "took over the job: repeating the interrupted round that started at {started}"
-        );
-    } else {
-        tracing::info!(job, "took over the job: {rounds}");
-    }
+/// Runs each attempt when it is due.
+pub(super) async fn run(
+    runner: &mut Runner<'_>,
+    period: Duration,
+    epoch: u64,
+) -> Result<Infallible, Halt> {
+    let context = runner.context;
+    let leadership = &context.leadership;
+    let mut schedule = Schedule::new(runner, period, epoch);
+    leadership.during(epoch, schedule.load()).await?;
+    schedule.announce_takeover();
     loop {
-        lease.during(epoch, sleep(schedule.due_in())).await?;
+        let turn = leadership.during(epoch, schedule.wait()).await?;
         // The guard keeps the lease through a handover, until the result is stored.
-        let Some(working) = lease.begin_work(epoch).await else {
-            return Some(());
-        };
-        let began = clock.now();
-        if let Err(error) = lease.during(epoch, schedule.start()).await? {
+        let working = leadership.begin_work(epoch).await?;
+        if let Err(error) = leadership.during(epoch, schedule.start()).await? {
             drop(working);
-            lease.during(epoch, schedule.reload_after(&error)).await?;
+            drop(turn);
+            let reload = schedule.reload_after(&error);
+            leadership.during(epoch, reload).await?;
             continue;
         }
         // A handover may have begun while the start was stored.
-        let exit = if lease.may_work(epoch) {
-            runner.call(epoch).await?
+        if context.standing(epoch) == Standing::Leading {
+            let attempt = runner.call(epoch).await?;
+            schedule.end(attempt.ending, attempt.exit.describe());
+            runner.report(&attempt, schedule.due_in());
         } else {
-            Exit::Interrupted { error: None }
-        };
-        lease.during(epoch, schedule.end(&exit, began)).await?;
+            schedule.end(Ending::HandedOver, "was not called");
+        }
+        leadership.during(epoch, schedule.store_result()).await?;
         runner.join(epoch).await?;
     }
 }
@@ -71,14 +60,40 @@ struct Schedule<'a> {
     publisher: JobPublisher<'a>,
     key: String,
     period: Duration,
+    timeout: Duration,
     epoch: u64,
     record: RoundRecord,
     version: Option<Version>,
-    /// When the next round is due, by the monotonic clock.
+    /// Whether the store must get the current attempt.
+    must_store: bool,
+    has_succeeded: bool,
+    /// When the latest attempt of this term ended, in Unix milliseconds.
+    ended_ms: Option<u64>,
+    /// When the latest attempt started, by the monotonic clock.
+    started_at: Duration,
+    /// When the next attempt is due, by the monotonic clock.
     due_at: Duration,
 }
 
-impl Schedule<'_> {
+impl<'a> Schedule<'a> {
+    fn new(runner: &Runner<'a>, period: Duration, epoch: u64) -> Self {
+        Self {
+            context: runner.context,
+            publisher: runner.publisher,
+            key: format!("{}{}", keys::JOBS, runner.job.name),
+            period,
+            timeout: runner.job.timeout,
+            epoch,
+            record: RoundRecord::default(),
+            version: None,
+            must_store: true,
+            has_succeeded: false,
+            ended_ms: None,
+            started_at: Duration::ZERO,
+            due_at: Duration::ZERO,
+        }
+    }
+
     fn due_in(&self) -> Duration {
         self.due_at.saturating_sub(self.context.clock.now())
     }
@@ -89,32 +104,63 @@ impl Schedule<'_> {
             self.back_off("cannot read its record", &error).await;
         }
         let clock = &self.context.clock;
-        let due_in = self.record.due_in(self.period, clock.unix_ms());
+        let due_in = self.record.due_in(self.period, self.epoch, clock.unix_ms());
         self.due_at = clock.now().saturating_add(due_in);
     }
 
+    /// Reads the record, and ends an attempt that has no result.
     async fn read(&mut self) -> Result<(), StoreError> {
         (self.version, self.record) = self.context.store.load(&self.key).await?;
-        if self.record.epoch == self.epoch {
-            // The response to this member's own start was lost, so that round was never called.
-            self.record.cancel_attempt();
+        if !self.record.is_running() {
+            return Ok(());
         }
-        if let Some(failure) = self.record.exhaustion() {
-            let now_ms = self.context.clock.unix_ms();
-            self.record.end(Some(failure), now_ms);
+        let ending = if self.record.epoch == self.epoch {
+            // The response to this member's own start was lost, so the job was never called.
+            Ending::HandedOver
+        } else {
+            Ending::Lost
+        };
+        self.record.end(ending, self.context.clock.unix_ms());
+        // Otherwise each new leader would begin the pause again. Without a pause, the next start stores the loss.
+        if !self.record.pause(self.period, self.epoch).is_zero() {
             self.write().await?;
-            self.publisher.count("failed");
         }
         Ok(())
     }
 
-    /// Stores the start of a round.
+    fn announce_takeover(&self) {
+        let job = self.publisher.name;
+        let rounds = self.publish();
+        if self.record.was_interrupted() && self.due_in().is_zero() {
+            let started = rfc3339(self.record.started_ms);
+            tracing::info!(
+                job,
+                "took over the job: repeating the interrupted round that started at {started}"
+            );
+        } else {
+            tracing::info!(job, "took over the job: {rounds}");
+        }
+    }
+
+    /// Waits until the next attempt is due, and then for its turn if it needs one.
+    async fn wait(&self) -> Option<Turn<'a>> {
+        sleep(self.due_in()).await;
+        if !self.record.needs_turn() {
+            return None;
+        }
+        let turns = &self.context.turns;
+        let delay = self.context.timings.interval;
+        Some(turns.take(self.publisher.name, self.timeout, delay).await)
+    }
+
+    /// Records the start of an attempt.
     async fn start(&mut self) -> Result<(), StoreError> {
+        self.started_at = self.context.clock.now();
         self.record.start(self.context.clock.unix_ms());
-        if self.period >= MIN_STORED_PERIOD {
+        if self.must_store {
             self.write().await?;
         }
-        self.publish(None);
+        self.publish();
         Ok(())
     }
 
@@ -123,29 +169,38 @@ impl Schedule<'_> {
         self.back_off("cannot store its start", error).await;
         self.load().await;
         if !self.due_in().is_zero() {
-            self.publish(Some(self.due_in()));
+            self.publish();
         }
     }
 
-    /// Stores how a round has ended, and retries until that succeeds. A handover waits about a lease for it.
-    async fn end(&mut self, exit: &Exit, began: Duration) {
-        let (context, epoch) = (self.context, self.epoch);
-        let (now_ms, former_failure) = (context.clock.unix_ms(), self.record.failure.clone());
-        match exit {
-            Exit::Succeeded => {
-                self.record.end(None, now_ms);
-                self.due_at = began.saturating_add(self.period);
+    /// Records how the attempt has ended, and schedules the next one. `what` describes a failure.
+    fn end(&mut self, ending: Ending, what: &str) {
+        let clock = &self.context.clock;
+        let former_failure = self.record.failure.clone();
+        let now_ms = clock.unix_ms();
+        self.record.end(ending, now_ms);
+        self.ended_ms = Some(now_ms);
+        let mut pause_from = clock.now();
+        match ending {
+            Ending::Succeeded => {
+                self.has_succeeded = true;
+                pause_from = self.started_at;
             }
-            Exit::Failed { what, .. } => {
-                self.record.end(Some(self.publisher.here(what)), now_ms);
-                self.due_at = context.clock.now().saturating_add(self.period);
-            }
-            Exit::Interrupted { .. } => self.record.cancel_attempt(),
+            Ending::Failed => self.record.failure = Some(self.publisher.here(what)),
+            Ending::Lost | Ending::HandedOver => self.must_store = true,
         }
-        self.publish(Some(self.due_in()));
-        if self.period < MIN_STORED_PERIOD && self.record.failure == former_failure {
+        self.must_store |= self.record.failure != former_failure;
+        self.due_at = pause_from.saturating_add(self.record.pause(self.period, self.epoch));
+        self.publish();
+    }
+
+    /// Stores how the attempt has ended, and retries until that succeeds. A handover waits about a lease for it.
+    async fn store_result(&mut self) {
+        if !self.must_store {
             return;
         }
+        let context = self.context;
+        let epoch = self.epoch;
         let give_up = async {
             context.leadership.stop_requested(epoch).await;
             let _ = timeout(context.timings.lease, context.leadership.drop_requested()).await;
@@ -156,6 +211,7 @@ impl Schedule<'_> {
             () = self.overwrite() => {}
             () = give_up => {}
         }
+        self.must_store = self.period >= MIN_STORED_PERIOD;
     }
 
     /// Writes the record, whatever the store holds, and retries until that succeeds.
@@ -171,9 +227,10 @@ impl Schedule<'_> {
 
     async fn write(&mut self) -> Result<(), StoreError> {
         self.record.epoch = self.epoch;
-        let (store, timings) = (&self.context.store, self.context.timings);
+        let timings = self.context.timings;
         // Unlike a heartbeat, this write is durable, so it may take as long as a renewal of the lease.
-        let store = store.with_timeout(timings.interval.max(timings.lease / 4));
+        let limit = timings.interval.max(timings.lease / 4);
+        let store = self.context.store.with_timeout(limit);
         let written = store.put(&self.key, self.version.as_ref(), &self.record);
         self.version = Some(written.await?);
         Ok(())
@@ -186,15 +243,21 @@ impl Schedule<'_> {
         sleep(self.context.timings.lease / 8).await;
     }
 
-    /// Publishes the rounds, and clears an earlier problem. `due_in` is `None` while a round runs.
-    fn publish(&self, due_in: Option<Duration>) -> Rounds {
+    /// Publishes the rounds, and clears an earlier problem.
+    fn publish(&self) -> Rounds {
+        let due_ms = millis(self.due_in()).saturating_add(self.context.clock.unix_ms());
         let rounds = Rounds {
             failure: self.record.failure.clone(),
+            overdue_since_ms: None,
+            ended_ms: self.ended_ms,
             succeeded_ms: self.record.succeeded_ms,
-            due_ms: due_in.map(|time| millis(time).saturating_add(self.context.clock.unix_ms())),
+            has_succeeded_in_term: self.has_succeeded,
+            due_ms: (!self.record.is_running()).then_some(due_ms),
         };
-        self.publisher.update(|state| {
-            (state.problem, state.rounds) = (None, Some(rounds.clone()));
+        self.publisher.update(|job| {
+            job.unfinished = self.record.unfinished(self.period, self.timeout);
+            job.state.problem = None;
+            job.state.rounds = Some(rounds.clone());
         });
         rounds
     }

@@ -1,59 +1,38 @@
 //! Calls a job once: drops it when its time is up or the lease is lost, and stops it for a handover.
-//!
-//! A method that returns an `Option` returns `None` when the term is over.
 
 use std::future::{pending, ready};
+use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::CheckStatus;
 use health_core::integration::{HangDetector, WorkerControl, catch_panic, error_chain};
 use humantime::format_duration;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::context::{Context, NAME};
+use super::attempt::{Attempt, Exit};
+use super::context::Context;
 use super::job::Job;
-use super::job_status::JobState;
+use super::job_status::OwnJob;
+use super::leadership::{Halt, Standing, StopCause};
+use super::schedule::Ending;
+use crate::clock::{millis, rfc3339};
 
 /// A job logs at most one failure in this time. With a shorter period, it does not log its successes.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How a call of a job has ended.
-pub(super) enum Exit {
-    Succeeded,
-    Failed {
-        /// What happened, such as `panicked`.
-        what: String,
-        /// The text of the error or the panic, which only the log shows.
-        error: Option<String>,
-    },
-    /// The job has stopped for a handover before its work was done.
-    Interrupted {
-        /// The text of the error that it returned; `None` if it was dropped.
-        error: Option<String>,
-    },
-}
-
-impl Exit {
-    fn failed(what: impl Into<String>, error: Option<String>) -> Self {
-        let what = what.into();
-        Self::Failed { what, error }
-    }
-}
-
 pub(super) struct Runner<'a> {
-    pub(super) context: &'a Context,
+    pub(super) context: &'a Arc<Context>,
     pub(super) publisher: JobPublisher<'a>,
     pub(super) job: Job,
     /// The latest call. It is a separate task, so that a job that blocks its thread is detected too.
-    task: JoinSet<Result<Option<Exit>, String>>,
+    task: JoinSet<Result<Exit, String>>,
     /// When a failure was last logged.
     logged_at: Option<Duration>,
 }
 
 impl<'a> Runner<'a> {
-    pub(super) fn new(context: &'a Context, name: &'a str, job: Job) -> Self {
+    pub(super) fn new(context: &'a Arc<Context>, name: &'a str, job: Job) -> Self {
         Self {
             context,
             publisher: JobPublisher { context, name },
@@ -64,143 +43,183 @@ impl<'a> Runner<'a> {
     }
 
     /// Calls the job. If the job has not returned, its task is about to drop it; [`join`](Self::join) waits for that.
-    pub(super) async fn call(&mut self, epoch: u64) -> Option<Exit> {
-        let (context, publisher, limit) = (self.context, self.publisher, self.job.timeout);
-        let (leadership, is_periodic) = (&context.leadership, self.job.period.is_some());
+    ///
+    /// The caller [reports](Self::report) the attempt, once it knows when the next one is due.
+    pub(super) async fn call(&mut self, epoch: u64) -> Result<Attempt, Halt> {
+        let exit = self.wait_for_exit(epoch).await;
+        let standing = self.context.standing(epoch);
+        let was_dropped = matches!(exit, Exit::Timeout(_) | Exit::Dropped | Exit::TermOver);
+        if was_dropped && self.context.leadership.is_retiring() {
+            self.publisher.update(|job| job.was_dropped = true);
+        }
+        let is_over = standing == Standing::Over || matches!(exit, Exit::TermOver);
+        let ending = exit.ending(standing);
+        let attempt = Attempt { exit, ending };
+        if is_over {
+            self.report(&attempt, Duration::ZERO);
+            return Err(Halt::TermOver);
+        }
+        Ok(attempt)
+    }
+
+    /// Starts the job, and waits until it returns or has to be dropped.
+    async fn wait_for_exit(&mut self, epoch: u64) -> Exit {
         let control = WorkerControl::default();
-        let panicked = |panic| Some(Exit::failed("panicked", Some(panic)));
-        let worker = control.worker(None);
-        let work = catch_panic(|| ready((self.job.work)(worker, epoch, leadership.clone()))).await;
-        // Ends the task when this call returns. An abort would drop the job outside of `catch_panic`.
-        let (_cancel, cancelled) = oneshot::channel::<()>();
-        let (ended, term) = (leadership.clone().ended(epoch), leadership.clone());
-        // Dropping the job may panic too, so that happens within `catch_panic`.
-        self.task.spawn(catch_panic(move || async move {
-            let work = match work {
-                Ok(work) => work,
-                Err(panic) => return panicked(panic),
-            };
-            tokio::select! {
-                biased;
-                () = ended => None,
-                _ = cancelled => None,
-                result = work => Some(match result {
-                    Ok(()) => Exit::Succeeded,
-                    Err(error) if term.may_work(epoch) => {
-                        Exit::failed("returned an error", Some(error_chain(&*error)))
-                    }
-                    Err(error) => Exit::Interrupted { error: Some(error_chain(&*error)) },
-                }),
-            }
-        }));
-        let overrun = async {
-            if is_periodic {
-                sleep(limit).await;
-                return format!("exceeded its timeout of {}", format_duration(limit));
-            }
-            let mut detector = HangDetector::new(limit);
-            while !detector.observe(control.beats()) {
-                sleep(detector.tick()).await;
-            }
-            format!("made no progress for {}", format_duration(limit))
-        };
+        let _cancel_on_drop = self.spawn(&control, epoch).await;
+        let context = self.context;
+        let publisher = self.publisher;
+        let limit = self.job.timeout;
+        let overrun = overrun(self.job.period, limit, &control);
         let handover = async {
-            leadership.stop_requested(epoch).await;
+            context.leadership.stop_requested(epoch).await;
             control.stop();
-            let _ = timeout(limit, leadership.drop_requested()).await;
+            let _ = timeout(limit, context.leadership.drop_requested()).await;
         };
         let report_delay = async {
-            leadership.stop_requested(epoch).await;
+            context.leadership.stop_requested(epoch).await;
             sleep(context.timings.lease).await;
             publisher.set_problem("is delaying the handover");
             pending().await
         };
-        let exit = tokio::select! {
+        tokio::select! {
             biased;
-            Some(Ok(exit)) = self.task.join_next() => exit.unwrap_or_else(panicked),
-            what = overrun => Some(Exit::failed(what, None)),
-            () = handover => Some(Exit::Interrupted { error: None }),
+            Some(Ok(exit)) = self.task.join_next() => exit.unwrap_or_else(Exit::Panic),
+            what = overrun => Exit::Timeout(what),
+            () = handover => Exit::Dropped,
             never = report_delay => never,
-        };
-        let was_dropped = exit.is_none() || !self.task.is_empty();
-        if was_dropped
-            && leadership.is_retiring()
-            && let Some(job) = context.jobs().get_mut(publisher.name)
-        {
-            job.was_dropped = true;
         }
-        self.record(exit.as_ref());
-        exit
     }
 
-    /// Counts and logs the end of a call.
-    fn record(&mut self, exit: Option<&Exit>) {
-        let (job, now) = (self.job.name.as_str(), self.context.clock.now());
-        let result = match exit {
-            Some(Exit::Succeeded) => {
-                if self.job.period.is_none_or(|period| period >= LOG_INTERVAL) {
-                    tracing::info!(job, "the job succeeded");
-                }
-                "succeeded"
+    /// Starts the job's task, which ends when the returned sender is dropped. An abort would drop the job outside of
+    /// `catch_panic`.
+    async fn spawn(&mut self, control: &WorkerControl, epoch: u64) -> oneshot::Sender<()> {
+        let worker = control.worker(None);
+        let context = Arc::downgrade(self.context);
+        let work = catch_panic(|| ready((self.job.work)(worker, epoch, context))).await;
+        let (cancel, cancelled) = oneshot::channel();
+        let term_over = self.context.leadership.clone().ended(epoch);
+        let is_periodic = self.job.period.is_some();
+        // Dropping the job may panic too, so that happens within `catch_panic`.
+        self.task.spawn(catch_panic(move || async move {
+            let work = match work {
+                Ok(work) => work,
+                Err(panic) => return Exit::Panic(panic),
+            };
+            tokio::select! {
+                biased;
+                () = term_over => Exit::TermOver,
+                _ = cancelled => Exit::Dropped,
+                result = work => match result {
+                    Ok(()) if is_periodic => Exit::Done,
+                    Ok(()) => Exit::Returned,
+                    Err(error) => Exit::Error(error_chain(&*error)),
+                },
             }
-            Some(Exit::Failed { what, error }) => {
-                if self.logged_at.is_none_or(|at| now >= at + LOG_INTERVAL) {
+        }));
+        cancel
+    }
+
+    /// Counts and logs an attempt. The next one is due in `due_in`.
+    pub(super) fn report(&mut self, attempt: &Attempt, due_in: Duration) {
+        self.publisher.count(match attempt.ending {
+            Ending::Succeeded => "succeeded",
+            Ending::Failed => "failed",
+            Ending::Lost | Ending::HandedOver => "interrupted",
+        });
+        if !self.should_log(attempt.ending) {
+            return;
+        }
+        let job = self.publisher.name;
+        let error = attempt.exit.error();
+        let error = error.map(|text| self.context.redaction.line(text));
+        let next_attempt = (!due_in.is_zero()).then(|| self.time_after(due_in));
+        match (attempt.ending, &attempt.exit) {
+            (Ending::Succeeded, _) => tracing::info!(job, "the job succeeded"),
+            (Ending::Failed, exit) => {
+                tracing::error!(job, error, next_attempt, "the job {}", exit.describe());
+            }
+            (_, Exit::TermOver) => tracing::warn!(
+                job,
+                "cancelled the job, because this member is no longer the leader"
+            ),
+            (_, Exit::Dropped) => tracing::warn!(
+                job,
+                next_attempt,
+                "cancelled the job, because it did not stop in time for a handover"
+            ),
+            (Ending::Lost, _) => tracing::warn!(
+                job,
+                error,
+                next_attempt,
+                "the job stopped, because this member has failed or lost its lease"
+            ),
+            (Ending::HandedOver, _) => tracing::info!(job, error, "the job stopped for a handover"),
+        }
+    }
+
+    /// Keeps a frequent job from flooding the log.
+    fn should_log(&mut self, ending: Ending) -> bool {
+        match ending {
+            Ending::Succeeded => self.job.period >= Some(LOG_INTERVAL),
+            Ending::Failed => {
+                let now = self.context.clock.now();
+                let is_due = self.logged_at.is_none_or(|at| now >= at + LOG_INTERVAL);
+                if is_due {
                     self.logged_at = Some(now);
-                    let error = error.as_ref().map(|text| self.context.redaction.line(text));
-                    self.publisher.log_failure(what, error);
                 }
-                "failed"
+                is_due
             }
-            Some(Exit::Interrupted { error: Some(error) }) => {
-                let error = self.context.redaction.line(error);
-                tracing::info!(job, error, "the job stopped for a handover");
-                "interrupted"
-            }
-            Some(Exit::Interrupted { error: None }) => {
-                tracing::warn!(
-                    job,
-                    "cancelled the job, because it did not stop in time for a handover"
-                );
-                "interrupted"
-            }
-            None => {
-                tracing::warn!(
-                    job,
-                    "cancelled the job, because this member is no longer the leader"
-                );
-                "interrupted"
-            }
-        };
-        self.publisher.count(result);
+            Ending::Lost | Ending::HandedOver => true,
+        }
+    }
+
+    /// Formats the time at which `pause` ends.
+    pub(super) fn time_after(&self, pause: Duration) -> String {
+        let now_ms = self.context.clock.unix_ms();
+        rfc3339(now_ms.saturating_add(millis(pause)))
     }
 
     /// Waits until the last call is dropped. If that takes a lease, the job blocks its thread, and the member steps down.
-    pub(super) async fn join(&mut self, epoch: u64) -> Option<()> {
-        let (leadership, lease) = (&self.context.leadership, self.context.timings.lease);
+    pub(super) async fn join(&mut self, epoch: u64) -> Result<(), Halt> {
+        let lease = self.context.timings.lease;
         if timeout(lease, self.task.join_next()).await.is_ok() {
-            return Some(());
+            return Ok(());
         }
         tracing::error!(
             job = self.job.name,
             "the job is blocking its thread and cannot be cancelled; stepping down"
         );
-        if leadership.may_work(epoch) {
-            leadership.step_down();
+        if self.context.standing(epoch) == Standing::Leading {
+            // The other jobs are not to blame.
+            self.context.leadership.step_down(StopCause::Planned);
         }
-        None
+        Err(Halt::ThreadBlocked)
     }
 
     /// Waits for a call of an earlier term that still blocks its thread, because calls must not overlap. The member
     /// does not step down again, which would keep interrupting its other jobs.
-    pub(super) async fn wait_for_blocked_thread(&mut self, epoch: u64) -> Option<()> {
+    pub(super) async fn wait_for_blocked_thread(&mut self, epoch: u64) -> Result<(), Halt> {
         if self.task.try_join_next().is_none() && !self.task.is_empty() {
             self.publisher.set_problem("is blocking its thread");
             let unblocked = self.task.join_next();
             self.context.leadership.during(epoch, unblocked).await?;
             self.publisher.clear_problem();
         }
-        Some(())
+        Ok(())
     }
+}
+
+/// Completes when a round has taken `limit`, or an endless job has been silent for that long. Returns what happened.
+async fn overrun(period: Option<Duration>, limit: Duration, control: &WorkerControl) -> String {
+    if period.is_some() {
+        sleep(limit).await;
+        return format!("exceeded its timeout of {}", format_duration(limit));
+    }
+    let mut detector = HangDetector::new(limit);
+    while !detector.observe(control.beats()) {
+        sleep(detector.tick()).await;
+    }
+    format!("made no progress for {}", format_duration(limit))
 }
 
 /// Publishes the state of one job in this member's heartbeat.
@@ -211,11 +230,11 @@ pub(super) struct JobPublisher<'a> {
 }
 
 impl JobPublisher<'_> {
-    /// Changes the state. A change of its problem is announced at once, and any other with the next heartbeat.
-    pub(super) fn update(self, change: impl FnOnce(&mut JobState)) {
+    /// Changes the job. A new or ended fault is announced at once, and any other change with the next heartbeat.
+    pub(super) fn update(self, change: impl FnOnce(&mut OwnJob)) {
         if let Some(job) = self.context.jobs().get_mut(self.name) {
             let before = job.state.fault().cloned();
-            change(&mut job.state);
+            change(job);
             if job.state.fault() != before.as_ref() {
                 self.context.wake_heartbeats.notify_one();
                 self.context.wake_election.notify_one();
@@ -223,21 +242,8 @@ impl JobPublisher<'_> {
         }
     }
 
-    /// Logs a failure once. If it is about to degrade the check `cluster`, the line of that check has the error.
-    fn log_failure(self, what: &str, error: Option<String>) {
-        let is_healthy = self.context.check_is(NAME, CheckStatus::Healthy);
-        let mut jobs = self.context.jobs();
-        let is_first = is_healthy && jobs.values().all(|job| job.unlogged_error.is_none());
-        if let Some(job) = jobs.get_mut(self.name).filter(|_| is_first) {
-            job.unlogged_error = error;
-        } else {
-            drop(jobs);
-            tracing::error!(job = self.name, error, "the job {what}");
-        }
-    }
-
-    /// Counts a round with this `result`.
-    pub(super) fn count(self, result: &str) {
+    /// Counts an attempt with this `result`.
+    fn count(self, result: &str) {
         let mut jobs = self.context.jobs();
         let job = jobs.get_mut(self.name);
         if let Some(count) = job.and_then(|job| job.round_counts.get_mut(result)) {
@@ -246,11 +252,11 @@ impl JobPublisher<'_> {
     }
 
     pub(super) fn set_problem(self, what: &str) {
-        self.update(|state| state.problem = Some(self.here(what)));
+        self.update(|job| job.state.problem = Some(self.here(what)));
     }
 
     pub(super) fn clear_problem(self) {
-        self.update(|state| state.problem = None);
+        self.update(|job| job.state.problem = None);
     }
 
     /// Adds this member's name to `what`.

@@ -1,72 +1,165 @@
-//! The stored record of a periodic job, and when its next round is due. Pure. Times are Unix milliseconds.
+//! The stored record of a periodic job, and when its next attempt is due. Pure. Times are Unix milliseconds.
+//!
+//! A *round* is the work of one period, and an *attempt* is one call of the job. A round is repeated until an attempt
+//! succeeds. [`RoundRecord::pause`] is the table of the pauses between attempts.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A round that was lost this many times in a row counts as failed, because it may be what kills its leaders.
-const MAX_ATTEMPTS: u32 = 3;
+use crate::clock::millis;
 
-/// The latest round of a job.
+const MINUTE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_secs(3600);
+/// A round that was lost this often is repeated at once for the last time, and only while no other such round runs.
+const TOLERATED_LOSSES: u32 = 2;
+
+/// How an attempt has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Ending {
+    Succeeded,
+    /// The job returned an error, panicked, or exceeded its timeout.
+    Failed,
+    /// The member crashed, lost its lease, or stopped the job because of a failure. The job may be the cause.
+    Lost,
+    /// The member stopped the job for any other reason.
+    #[serde(other)]
+    HandedOver,
+}
+
+/// The latest attempt of a job, and what has happened since its last success.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct RoundRecord {
     /// The epoch of the leader that wrote the record.
     pub(crate) epoch: u64,
-    started_ms: u64,
-    /// `None` while the round has no result.
+    pub(crate) started_ms: u64,
+    /// `None` until the attempt has ended, like `ended_ms`.
+    ending: Option<Ending>,
     ended_ms: Option<u64>,
-    /// How often the round was started without a result, apart from planned handovers.
-    attempts: u32,
-    /// How the last round with a result failed, such as ``panicked on `a` ``.
+    failures: u32,
+    losses: u32,
+    /// Why the job is failing, such as ``panicked on `a` ``.
     pub(crate) failure: Option<String>,
-    /// When the last successful round ended.
+    /// When the first attempt since the last success started.
+    unfinished_since_ms: Option<u64>,
+    /// When the last successful attempt ended.
     pub(crate) succeeded_ms: Option<u64>,
 }
 
+/// A round that has had an attempt, but no success.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Unfinished {
+    pub(crate) since_ms: u64,
+    /// After this time the round is reported.
+    pub(crate) deadline_ms: u64,
+}
+
 impl RoundRecord {
-    /// The time until the next round is due.
-    pub(crate) fn due_in(&self, period: Duration, now_ms: u64) -> Duration {
-        let since = match (self.ended_ms, &self.failure) {
-            (None, _) => return Duration::ZERO,
-            (Some(ended_ms), Some(_)) => ended_ms,
-            (Some(_), None) => self.started_ms,
-        };
-        let (since, now) = (Duration::from_millis(since), Duration::from_millis(now_ms));
+    pub(crate) fn start(&mut self, now_ms: u64) {
+        self.started_ms = now_ms;
+        self.ending = None;
+        self.ended_ms = None;
+        // A clock that was far ahead must not hide an unfinished round.
+        let since_ms = self.unfinished_since_ms.unwrap_or(now_ms);
+        self.unfinished_since_ms = Some(since_ms.min(now_ms));
+    }
+
+    /// Records how the attempt has ended. The caller then describes a failed attempt in `failure`.
+    pub(crate) fn end(&mut self, ending: Ending, now_ms: u64) {
+        self.ending = Some(ending);
+        self.ended_ms = Some(now_ms);
+        match ending {
+            Ending::Succeeded => {
+                self.failures = 0;
+                self.losses = 0;
+                self.failure = None;
+                self.unfinished_since_ms = None;
+                self.succeeded_ms = Some(now_ms);
+            }
+            Ending::Failed => self.failures = self.failures.saturating_add(1),
+            Ending::Lost => {
+                self.losses = self.losses.saturating_add(1);
+                if self.losses > TOLERATED_LOSSES {
+                    self.failure = Some(format!(
+                        "was interrupted {} times by a crash, a lost lease or a failure of its member",
+                        self.losses
+                    ));
+                }
+            }
+            Ending::HandedOver => {}
+        }
+    }
+
+    /// The pause that the leader of `epoch` makes before the next attempt. It counts from the start of a successful
+    /// attempt, and from the end of any other.
+    pub(crate) fn pause(&self, period: Duration, epoch: u64) -> Duration {
+        match self.ending {
+            Some(Ending::Succeeded) => period,
+            Some(Ending::Failed) => period.min(self.backoff(epoch).max(self.run_time())),
+            Some(Ending::Lost) => match self.losses.saturating_sub(TOLERATED_LOSSES) {
+                0 => Duration::ZERO,
+                1 => MINUTE * 15,
+                2 => HOUR,
+                _ => HOUR.max(period),
+            },
+            Some(Ending::HandedOver) | None => Duration::ZERO,
+        }
+    }
+
+    /// One minute, then 4, 16 and so on. A new leader may have the repaired release, so it tries again soon.
+    fn backoff(&self, epoch: u64) -> Duration {
+        if epoch != self.epoch {
+            return MINUTE;
+        }
+        MINUTE * 4_u32.saturating_pow(self.failures.saturating_sub(1))
+    }
+
+    fn run_time(&self) -> Duration {
+        let ended_ms = self.ended_ms.unwrap_or_default();
+        Duration::from_millis(ended_ms.saturating_sub(self.started_ms))
+    }
+
+    /// The rest of the [pause](Self::pause).
+    pub(crate) fn due_in(&self, period: Duration, epoch: u64, now_ms: u64) -> Duration {
+        let pause = self.pause(period, epoch);
+        let since = Duration::from_millis(match self.ending {
+            Some(Ending::Succeeded) => self.started_ms,
+            _ => self.ended_ms.unwrap_or_default(),
+        });
+        let now = Duration::from_millis(now_ms);
         // A clock that was far ahead must not stop the job.
-        if since > now.saturating_add(period) {
+        if since > now.saturating_add(pause) {
             return Duration::ZERO;
         }
-        since.saturating_add(period).saturating_sub(now)
+        since.saturating_add(pause).saturating_sub(now)
     }
 
-    pub(crate) fn start(&mut self, now_ms: u64) {
-        (self.started_ms, self.ended_ms) = (now_ms, None);
-        self.attempts = self.attempts.saturating_add(1);
+    /// Whether an attempt has started and not ended.
+    pub(crate) fn is_running(&self) -> bool {
+        self.unfinished_since_ms.is_some() && self.ending.is_none()
     }
 
-    /// Records the result of the round: a success, unless there is a `failure`.
-    pub(crate) fn end(&mut self, failure: Option<String>, now_ms: u64) {
-        if failure.is_none() {
-            self.succeeded_ms = Some(now_ms);
-        }
-        (self.ended_ms, self.attempts, self.failure) = (Some(now_ms), 0, failure);
+    /// Whether the latest attempt was stopped before it had a result.
+    pub(crate) fn was_interrupted(&self) -> bool {
+        matches!(self.ending, Some(Ending::Lost | Ending::HandedOver))
     }
 
-    /// Keeps the round due without counting its latest start, as for a planned handover.
-    pub(crate) fn cancel_attempt(&mut self) {
-        self.attempts = self.attempts.saturating_sub(1);
+    /// Whether the next loss would pause the job. Such rounds take turns, so that one crash cannot pause two jobs.
+    pub(crate) fn needs_turn(&self) -> bool {
+        self.losses >= TOLERATED_LOSSES
     }
 
-    /// When the latest round started, if it has no result.
-    pub(crate) fn interrupted_start(&self) -> Option<u64> {
-        (self.ended_ms.is_none() && *self != Self::default()).then_some(self.started_ms)
-    }
-
-    /// The failure of a round that former leaders have lost too often.
-    pub(crate) fn exhaustion(&self) -> Option<String> {
-        (self.attempts >= MAX_ATTEMPTS)
-            .then(|| format!("was interrupted by {MAX_ATTEMPTS} crashes or lost leases in a row"))
+    /// The current round, unless it has succeeded. It has its period and its timeout to do so. A period counts as at
+    /// least a minute, because an ordinary deployment takes longer than a short period.
+    pub(crate) fn unfinished(&self, period: Duration, timeout: Duration) -> Option<Unfinished> {
+        let since_ms = self.unfinished_since_ms?;
+        let limit = period.max(MINUTE).saturating_add(timeout);
+        Some(Unfinished {
+            since_ms,
+            deadline_ms: since_ms.saturating_add(millis(limit)),
+        })
     }
 }
 
@@ -74,72 +167,124 @@ impl RoundRecord {
 mod tests {
     use super::*;
 
-    /// Plays events that are 10 ms apart, the first at 1,000: a start, a success, a failure, or a handover.
-    fn play(events: &str) -> RoundRecord {
+    const DAY: u64 = 86_400;
+    const SAME_LEADER: u64 = 0;
+    const NEW_LEADER: u64 = 1;
+
+    /// Plays attempts, one after the other from the second 100,000. Each lasts 10 s, apart from a `timeout` of 600 s.
+    fn play(attempts: &str) -> RoundRecord {
         let mut record = RoundRecord::default();
-        for (now, event) in (1_000..).step_by(10).zip(events.split_whitespace()) {
-            match event {
-                "start" => record.start(now),
-                "ok" => record.end(None, now),
-                "fail" => record.end(Some("failed".to_owned()), now),
-                _ => record.cancel_attempt(),
+        let mut now_ms = 100_000_000;
+        for attempt in attempts.split_whitespace() {
+            record.start(now_ms);
+            now_ms += if attempt == "timeout" {
+                600_000
+            } else {
+                10_000
+            };
+            match attempt {
+                "ok" => record.end(Ending::Succeeded, now_ms),
+                "error" | "timeout" => record.end(Ending::Failed, now_ms),
+                "lost" => record.end(Ending::Lost, now_ms),
+                "handover" => record.end(Ending::HandedOver, now_ms),
+                _ => assert_eq!(attempt, "running"),
             }
         }
         record
     }
 
     #[test]
-    fn the_next_round_is_due_after_a_period() {
-        for (events, period, now, due_in) in [
+    fn the_ending_of_an_attempt_decides_the_pause() {
+        // In seconds: the period, the pause of the same leader, and that of a new one.
+        for (attempts, period, same, new) in [
+            ("", DAY, 0, 0),
+            ("ok", DAY, DAY, DAY),
+            ("error", DAY, 60, 60),
+            ("error error", DAY, 240, 60),
+            ("error error error", DAY, 960, 60),
+            ("error error error", 600, 600, 60),
+            ("error", 5, 5, 5),
+            ("timeout", DAY, 600, 600),
+            ("timeout timeout timeout", DAY, 960, 600),
+            ("error handover lost error", DAY, 240, 60),
+            ("error error ok error", DAY, 60, 60),
+            ("lost", DAY, 0, 0),
+            ("lost lost", DAY, 0, 0),
+            ("lost lost lost", 30, 900, 900),
+            ("lost lost lost", DAY, 900, 900),
+            ("lost lost lost lost", DAY, 3600, 3600),
+            ("lost lost lost lost lost", 30, 3600, 3600),
+            ("lost lost lost lost lost", DAY, DAY, DAY),
+            ("lost error lost handover lost", DAY, 900, 900),
+            ("lost lost ok lost lost", DAY, 0, 0),
+            ("handover handover handover", DAY, 0, 0),
+            ("lost lost lost handover", DAY, 0, 0),
+        ] {
+            let record = play(attempts);
+            let period = Duration::from_secs(period);
+            let pauses = [SAME_LEADER, NEW_LEADER].map(|epoch| record.pause(period, epoch));
+            assert_eq!(pauses, [same, new].map(Duration::from_secs), "{attempts}");
+        }
+        let endless_errors = play(&"error ".repeat(100));
+        assert_eq!(endless_errors.pause(HOUR, SAME_LEADER), HOUR);
+    }
+
+    #[test]
+    fn a_pause_counts_from_the_start_of_a_success_and_from_the_end_of_anything_else() {
+        for (attempts, period, now, due_in) in [
             ("", 100, 0, 0),
-            ("start", 100, 1_001, 0),
-            ("start handover", 100, 1_011, 0),
-            ("start ok", 100, 1_020, 80),
-            ("start fail", 100, 1_020, 90),
-            ("start fail start", 100, 1_021, 0),
-            ("start fail start ok", 100, 1_040, 80),
+            ("running", 100, 100_001, 0),
+            ("ok", 100, 100_020, 80),
+            ("error", 100, 100_020, 50),
+            ("lost lost lost", 100, 100_040, 890),
             // The period has changed.
-            ("start ok", 30, 1_020, 10),
+            ("ok", 30, 100_020, 10),
             // Many periods were missed.
-            ("start ok", 100, 9_000, 0),
+            ("ok", 100, 900_000, 0),
             // The clock is behind that of the former leader.
-            ("start ok", 100, 900, 200),
-            ("start ok", 100, 899, 0),
-            ("start fail", 100, 909, 0),
+            ("ok", 100, 99_900, 200),
+            ("ok", 100, 99_899, 0),
+            ("error", 100, 99_949, 0),
         ] {
-            let actual = play(events).due_in(Duration::from_millis(period), now);
-            assert_eq!(actual.as_millis(), due_in, "{events} at {now}");
+            let period = Duration::from_secs(period);
+            let actual = play(attempts).due_in(period, NEW_LEADER, now * 1000);
+            assert_eq!(actual.as_secs(), due_in, "{attempts} at {now}");
         }
-        assert!(play("start ok").due_in(Duration::MAX, u64::MAX) > Duration::from_secs(1));
+        assert!(play("ok").due_in(Duration::MAX, NEW_LEADER, u64::MAX) > MINUTE);
     }
 
     #[test]
-    fn three_lost_attempts_in_a_row_are_a_failure() {
-        for (events, is_exhausted) in [
-            ("start start", false),
-            ("start start start", true),
-            ("start start start handover", false),
-            ("start start handover start start", true),
-            ("start start start ok start start", false),
-            ("start start start fail", false),
+    fn a_round_takes_turns_after_two_losses_and_is_failing_from_the_third_until_a_success() {
+        for (attempts, needs_turn, is_failing) in [
+            ("lost handover handover", false, false),
+            ("lost lost", true, false),
+            ("lost lost lost", true, true),
+            ("lost lost lost handover running", true, true),
+            ("lost lost lost ok", false, false),
         ] {
-            assert_eq!(
-                play(events).exhaustion().is_some(),
-                is_exhausted,
-                "{events}"
-            );
+            let record = play(attempts);
+            assert_eq!(record.needs_turn(), needs_turn, "{attempts}");
+            assert_eq!(record.failure.is_some(), is_failing, "{attempts}");
         }
     }
 
     #[test]
-    fn a_failure_lasts_until_the_next_success() {
-        for (events, is_failing, succeeded_ms) in [
-            ("start ok start fail start handover", true, Some(1_010)),
-            ("start fail start ok", false, Some(1_030)),
+    fn a_round_has_its_period_and_its_timeout_from_its_first_attempt() {
+        let timeout = Duration::from_secs(20);
+        for (attempts, period, deadline) in [
+            ("", 100, None),
+            ("handover ok", 100, None),
+            ("running", 100, Some(100_120)),
+            ("handover lost error running", 100, Some(100_120)),
+            ("handover ok handover", 100, Some(100_140)),
+            ("handover", 1, Some(100_080)),
         ] {
-            let record = play(events);
-            let actual = (record.failure.is_some(), record.succeeded_ms);
-            assert_eq!(actual, (is_failing, succeeded_ms), "{events}");
+            let round = play(attempts).unfinished(Duration::from_secs(period), timeout);
+            let actual = round.map(|round| round.deadline_ms / 1000);
+            assert_eq!(actual, deadline, "{attempts}");
         }
+        let mut ahead = play("handover");
+        ahead.start(5);
+        assert_eq!(ahead.unfinished(HOUR, timeout).unwrap().since_ms, 5);
     }
 }

@@ -1,5 +1,6 @@
 //! Runs a job in each term of this member, and restarts an endless job after a failure.
 
+use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +11,10 @@ use tokio::time::sleep;
 use super::context::Context;
 use super::job::Job;
 use super::job_status::JobState;
+use super::leadership::{Halt, Standing};
 use super::periodic;
-use super::runner::{Exit, Runner};
+use super::runner::Runner;
+use super::schedule::Ending;
 
 const STARTUP_POLL: Duration = Duration::from_millis(50);
 /// An endless job has recovered when it has run this much longer than its timeout.
@@ -24,21 +27,23 @@ pub(crate) async fn run(context: Arc<Context>, job: Job) {
     while context.health.upgrade().is_some_and(is_starting) {
         sleep(STARTUP_POLL).await;
     }
-    let (leadership, name) = (&context.leadership, job.name.clone());
+    let name = job.name.clone();
     let mut runner = Runner::new(&context, &name, job);
-    while let Some(epoch) = leadership.next_term().await {
-        // After `None` the same term may follow, if it was extended at the last moment.
-        if lead(&mut runner, epoch).await.is_some() {
-            leadership.wait_for_change(epoch).await;
+    while let Some(epoch) = context.leadership.next_term().await {
+        let Err(halt) = lead(&mut runner, epoch).await;
+        match halt {
+            Halt::Handover => context.leadership.wait_for_change(epoch).await,
+            // The same term may follow: it was extended at the last moment, or its handover waits for other jobs.
+            Halt::TermOver | Halt::ThreadBlocked => {}
         }
         runner
             .publisher
-            .update(|state| *state = JobState::default());
+            .update(|job| job.state = JobState::default());
     }
 }
 
-/// Runs the job in one term. Returns `None` when the term is over, and `Some` when the job has nothing more to do in it.
-async fn lead(runner: &mut Runner<'_>, epoch: u64) -> Option<()> {
+/// Runs the job in one term.
+async fn lead(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, Halt> {
     runner.wait_for_blocked_thread(epoch).await?;
     match runner.job.period {
         Some(period) => periodic::run(runner, period, epoch).await,
@@ -46,37 +51,44 @@ async fn lead(runner: &mut Runner<'_>, epoch: u64) -> Option<()> {
     }
 }
 
-async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Option<()> {
-    let (context, publisher) = (runner.context, runner.publisher);
+async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, Halt> {
+    let context = runner.context;
+    let publisher = runner.publisher;
     let lease = context.timings.lease;
     let recovery = runner.job.timeout.saturating_add(RECOVERY);
     let mut backoff = lease / 2;
-    while let Some(working) = context.leadership.begin_work(epoch).await {
+    loop {
+        let working = context.leadership.begin_work(epoch).await?;
         let recover = async {
             sleep(recovery).await;
             backoff = lease / 2;
             // During a handover, the problem may be that the job is delaying it.
-            if context.leadership.may_work(epoch) {
+            if context.standing(epoch) == Standing::Leading {
                 publisher.clear_problem();
             }
             pending().await
         };
-        let exit = tokio::select! {
+        let attempt = tokio::select! {
             biased;
-            exit = runner.call(epoch) => exit?,
+            attempt = runner.call(epoch) => attempt?,
             never = recover => never,
         };
-        match &exit {
-            Exit::Failed { what, .. } => publisher.set_problem(what),
-            _ => publisher.clear_problem(),
+        if attempt.ending != Ending::Failed {
+            runner.report(&attempt, Duration::ZERO);
+            publisher.clear_problem();
+            runner.join(epoch).await?;
+            return Err(Halt::Handover);
         }
+        runner.report(&attempt, backoff);
+        let failure = publisher.here(attempt.exit.describe());
+        let due = runner.time_after(backoff);
+        let problem = format!("{failure}, and the next attempt is due at {due}");
+        publisher.update(|job| job.state.problem = Some(problem));
         runner.join(epoch).await?;
         drop(working);
-        if !matches!(exit, Exit::Failed { .. }) {
-            break;
-        }
         context.leadership.during(epoch, sleep(backoff)).await?;
         backoff = (backoff * 2).min(lease * 4);
+        let problem = format!("{failure}, and an attempt is running");
+        publisher.update(|job| job.state.problem = Some(problem));
     }
-    Some(())
 }

@@ -73,10 +73,12 @@ impl PartialEq for SummaryEntry {
     fn eq(&self, other: &Self) -> bool {
         let stable = |entry: &Self| {
             let mut member = entry.heartbeat.member.clone();
-            (member.lag, member.height) = (None, None);
+            member.lag = None;
+            member.height = None;
             for rounds in member.jobs.values_mut().flat_map(|job| &mut job.rounds) {
                 // A job with a short period changes the summary at most once a minute.
                 rounds.succeeded_ms = rounds.succeeded_ms.map(|ms| ms / 60_000);
+                rounds.ended_ms = rounds.ended_ms.map(|ms| ms / 60_000);
                 rounds.due_ms = None;
             }
             member

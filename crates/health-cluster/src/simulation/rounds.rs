@@ -8,11 +8,14 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::seeds;
 use super::world::{Faults, SECOND, World, process};
+use crate::clock::millis;
 use crate::{Job, Round};
 
 const LEASE: Duration = Duration::from_secs(4);
 const PERIOD: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// The faults are too short to cause a longer pause than this.
+const FIRST_PAUSE: Duration = Duration::from_secs(15 * 60);
 /// The faults end after this many seconds.
 const FAULTS: u32 = 200;
 const KEY: &str = "job/import";
@@ -73,32 +76,26 @@ fn records(world: &World) -> Vec<Value> {
         .collect()
 }
 
-/// When the next round is due, in milliseconds; `None` if the round has no result.
-fn due_ms(record: &Value) -> Option<u64> {
-    let ended = record["ended_ms"].as_u64()?;
-    let has_failed = record["failure"].is_string();
-    Some(
-        if has_failed {
-            ended
-        } else {
-            record["started_ms"].as_u64()?
-        } + 60_000,
-    )
+/// When the next round is due, in milliseconds; `None` unless the latest attempt has succeeded.
+fn due_after_success_ms(record: &Value) -> Option<u64> {
+    let started_ms = record["started_ms"].as_u64()?;
+    let has_succeeded = record["succeeded_ms"].as_u64()? == record["ended_ms"].as_u64()?;
+    has_succeeded.then(|| started_ms + millis(PERIOD))
 }
 
-/// Returns how many rounds were repeated.
+/// Returns how many attempts followed an attempt without a result.
 async fn run(world: Arc<World>, seed: u64) -> usize {
     let calls = Calls::default();
     for name in 0..2 + world.below(2) {
         start_member(&world, name, &calls);
     }
+    let calm = SECOND * FAULTS + LEASE * 6;
     // Long enough for a pending round and for one more after it.
-    sleep(SECOND * FAULTS + LEASE * 6 + (PERIOD + TIMEOUT) * 2).await;
-    let (records, mut repeated) = (records(&world), 0);
-    let calm_ms = u64::from(FAULTS) * 1000 + 24_000;
+    sleep(calm + (PERIOD + TIMEOUT) * 2).await;
+    let records = records(&world);
+    let mut repeated = 0;
     for (before, record) in records.iter().zip(&records[1..]) {
         let context = format!("seed {seed}: {before} {record}");
-        assert!(record["attempts"].as_u64() <= Some(3), "{context}");
         assert!(
             before["epoch"].as_u64() <= record["epoch"].as_u64(),
             "{context}"
@@ -106,16 +103,28 @@ async fn run(world: Arc<World>, seed: u64) -> usize {
         if record["started_ms"] == before["started_ms"] {
             continue;
         }
-        let started_ms = record["started_ms"].as_u64().unwrap();
-        repeated += usize::from(due_ms(before).is_none());
-        let due_ms = due_ms(before).unwrap_or(0);
-        assert!(started_ms >= due_ms, "early; {context}");
-        assert!(started_ms <= due_ms.max(calm_ms) + 1, "late; {context}");
+        repeated += usize::from(before["ended_ms"].is_null());
         assert_eq!(record["failure"], before["failure"], "{context}");
+        if let Some(due_ms) = due_after_success_ms(before) {
+            let started_ms = record["started_ms"].as_u64().unwrap();
+            assert!(started_ms >= due_ms, "early; {context}");
+            assert!(
+                started_ms <= due_ms.max(millis(calm)) + 1,
+                "late; {context}"
+            );
+        }
     }
-    let last_call = *calls.lock().unwrap().last().unwrap();
-    assert!(last_call.elapsed() <= PERIOD + TIMEOUT, "seed {seed}");
+    // Lost attempts may have paused the job.
+    let deadline = world.begin + calm + FIRST_PAUSE;
+    while !was_called_within(&calls, PERIOD + TIMEOUT) {
+        assert!(Instant::now() <= deadline, "seed {seed}: the job stopped");
+        sleep(SECOND).await;
+    }
     repeated
+}
+
+fn was_called_within(calls: &Calls, window: Duration) -> bool {
+    calls.lock().unwrap().last().unwrap().elapsed() <= window
 }
 
 #[test]

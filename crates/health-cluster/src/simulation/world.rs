@@ -105,6 +105,10 @@ impl World {
         self.random.lock().unwrap().u64(..bound)
     }
 
+    pub(super) fn choose<T: Copy>(&self, options: &[T]) -> T {
+        options[self.random.lock().unwrap().usize(..options.len())]
+    }
+
     pub(super) fn up_to(&self, max: Duration) -> Duration {
         Duration::from_millis(self.below(u64::try_from(max.as_millis()).unwrap() + 1))
     }
@@ -129,6 +133,17 @@ impl World {
         lease: Duration,
         faults: Faults,
     ) -> (Cluster, Driver) {
+        self.join_with_interval(name, lease, SECOND, faults)
+    }
+
+    /// Adds a member with another heartbeat interval. A long interval makes hours cheap to simulate.
+    pub(super) fn join_with_interval(
+        self: &Arc<Self>,
+        name: u64,
+        lease: Duration,
+        interval: Duration,
+        faults: Faults,
+    ) -> (Cluster, Driver) {
         let health = Health::builder().node_id(name.to_string()).build();
         health.start().unwrap();
         let link = Link {
@@ -141,7 +156,7 @@ impl World {
             self.begin.into_std(),
             100_u32.saturating_add_signed(faults.clock_drift),
         );
-        let builder = Cluster::builder(&health).lease(lease).interval(SECOND);
+        let builder = Cluster::builder(&health).lease(lease).interval(interval);
         let (cluster, mut driver) = builder
             .assemble(link.clone(), clock, incarnation, endpoint)
             .unwrap();

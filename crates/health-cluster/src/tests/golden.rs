@@ -48,7 +48,10 @@ fn heartbeat() -> Value {
             "id": "a", "incarnation": "01", "status": "stopping", "ready": true, "maintenance": "disk",
             "failing": ["db"], "critical": ["db"], "version": "1.2", "address": "a:1", "lag": 0.5, "height": 8,
             "phase": "drain_delay", "has_failed": true,
-            "jobs": {"billing": {"problem": "panicked", "rounds": {"failure": "panicked", "succeeded_ms": 8, "due_ms": 9}}},
+            "jobs": {"billing": {"problem": "panicked", "rounds": {
+                "failure": "panicked", "overdue_since_ms": 7, "ended_ms": 8, "succeeded_ms": 6,
+                "has_succeeded_in_term": true, "due_ms": 9,
+            }}},
         },
     })
 }
@@ -91,7 +94,8 @@ fn the_lease() {
 #[test]
 fn the_round_of_a_job() {
     let round = json!({
-        "epoch": 3, "started_ms": 8, "ended_ms": 9, "attempts": 1, "failure": "panicked", "succeeded_ms": 7,
+        "epoch": 3, "started_ms": 8, "ending": "failed", "ended_ms": 9, "failures": 1, "losses": 2,
+        "failure": "panicked", "unfinished_since_ms": 8, "succeeded_ms": 7,
     });
     assert_readable::<crate::leader::schedule::RoundRecord>(&round, &[""]);
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore};
 use health_core::ReporterSpec;
+use health_testkit::log::Log;
 use tokio::time::sleep;
 
 use super::faulty_store::{Fault, FaultyStore};
@@ -314,8 +315,9 @@ async fn a_job_does_not_start_again_while_it_blocks_its_thread() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_that_succeeds_is_done_for_the_term() {
-    let (_node, a) = join("a", &MemoryStore::new()).await;
+async fn a_job_that_returns_without_a_request_to_stop_has_failed_and_restarts() {
+    let (health, a) = join("a", &MemoryStore::new()).await;
+    let epoch = wait_for_leadership(&a).await;
     let epochs = Arc::new(Mutex::new(Vec::new()));
     let seen = epochs.clone();
     let job = move |_, epoch| {
@@ -326,11 +328,27 @@ async fn a_job_that_succeeds_is_done_for_the_term() {
     for (name, timeout) in [("import", TIMEOUT), ("a b", TIMEOUT), ("b", Duration::ZERO)] {
         assert!(crate::spawn_endless(&a, name, timeout, job.clone()).is_err());
     }
-    let epoch = wait_for_leadership(&a).await;
-    sleep(TIMEOUT * 2).await;
-    a.step_down();
-    sleep(TIMEOUT * 2).await;
-    assert_eq!(*epochs.lock().unwrap(), [epoch, epoch + 1]);
+    sleep(LEASE * 2).await;
+    assert_eq!(*epochs.lock().unwrap(), [epoch; 3]);
+    assert_degraded(
+        &health,
+        "`import` returned without a request to stop on `a`, and the next attempt is due at 20",
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_hears_of_a_shutdown_first_has_not_failed() {
+    let log = Log::default();
+    let _captured = log.capture();
+    let (health, a) = join("a", &MemoryStore::new()).await;
+    let added = crate::spawn_endless(&a, "import", TIMEOUT, move |_, _| {
+        let health = health.clone();
+        async move { health.begin_shutdown() }
+    });
+    added.unwrap();
+    sleep(TIMEOUT).await;
+    assert_eq!(log.lines_with("the job").len(), 1, "{}", log.text());
+    assert!(log.text().contains("the job stopped for a handover"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -94,14 +94,30 @@ async fn each_failed_job_takes_one_line_with_its_error() {
         let job = Job::every(name, LEASE * 100, move |_| async move { Err(error.into()) });
         cluster.spawn_job(job.timeout(LEASE)).unwrap();
         sleep(LEASE).await;
-        assert_one_line(&log, error, &[name]);
+        assert_one_line(&log, error, &[name, "next_attempt=\"20"]);
     }
-    assert_eq!(
-        log.lines_with("returned an error").len(),
-        2,
-        "{}",
-        log.text()
-    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_logs_a_member_that_falls_silent_and_not_one_that_leaves() {
+    let log = Log::default();
+    let _captured = log.capture();
+    let store = MemoryStore::new();
+    let (first_node, first) = join("first", &store).await;
+    wait_for_leadership(&first).await;
+    let (_second_node, second) = join("second", &store).await;
+    let _third = join("third", &store).await;
+    sleep(LEASE * 2).await;
+    second.leave().await;
+    let _fourth = join("fourth", &store).await;
+    sleep(LEASE * 2).await;
+    crash(&first_node).await;
+    sleep(LEASE * 5).await;
+    assert_one_line(&log, "a member fell silent", &["first"]);
+    let _restarted = join("first", &store).await;
+    sleep(LEASE * 2).await;
+    assert_one_line(&log, "a member fell silent", &["first"]);
+    assert_one_line(&log, "a silent member has returned", &["first"]);
 }
 
 #[tokio::test(start_paused = true)]

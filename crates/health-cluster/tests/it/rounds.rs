@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use health_cluster::{Cluster, Job, Round, Store, keys};
 use health_core::integration::{extension_metrics, extension_sections};
-use health_core::{BoxError, Health};
+use health_core::{BoxError, Health, ReporterSpec};
 use health_testkit::log::Log;
 use tokio::time::{Instant, sleep};
 
@@ -60,7 +60,8 @@ impl Fleet {
     }
 
     async fn round(self, member: &str, round: Round) -> Result<(), BoxError> {
-        let minute = self.begin.elapsed().as_secs() / 60;
+        // A pause is computed from the wall clock, which may be a few milliseconds off the paused one.
+        let minute = (self.begin.elapsed() + SECOND).as_secs() / 60;
         self.starts
             .lock()
             .unwrap()
@@ -118,29 +119,30 @@ async fn a_changed_period_applies_at_once_and_an_overdue_round_runs_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_round_waits_a_period_and_is_reported_until_a_good_one() {
+async fn a_failed_round_is_repeated_with_backoff_and_is_reported_until_it_succeeds() {
     for (plan, message, starts) in [
-        (Plan::Fail, "returned an error", "a@0 b@22"),
-        (Plan::Panic, "panicked", "a@0 b@22"),
-        (Plan::Hang, "exceeded its timeout of 5m", "a@0 b@25"),
+        (Plan::Fail, "returned an error", "a@0 a@4 a@10 b@17"),
+        (Plan::Panic, "panicked", "a@0 a@4 a@10 b@17"),
+        (Plan::Hang, "exceeded its timeout of 5m", "a@0 a@10 b@20"),
     ] {
-        let message = format!("the job `import` {message} on `a`");
+        let message = format!("the job `import` {message} on `a`, and the next attempt is due");
         let fleet = Fleet::new(plan);
         let (a_node, a) = fleet.join("a", PERIOD).await;
         let (b, _) = fleet.join("b", PERIOD).await;
         let web = node("web");
         Cluster::join(&web, fleet.store.clone()).await.unwrap();
-        fleet.at_minute(6).await;
+        fleet.at_minute(16).await;
         assert!(a.is_leader());
+        sleep(SECOND * 50).await;
         crash(&a_node).await;
         *fleet.plan.lock().unwrap() = Plan::Succeed;
-        for _ in 0..120 {
+        for _ in 0..20 {
             assert_degraded(&b, &message);
             assert_degraded(&web, &message);
             sleep(SECOND / 2).await;
         }
-        fleet.at_minute(23).await;
-        assert_degraded(&web, &message);
+        fleet.at_minute(18).await;
+        assert_degraded(&web, "`import`");
         fleet.at_minute(28).await;
         assert_eq!(fleet.starts(), starts);
         for node in [b, web] {
@@ -151,32 +153,90 @@ async fn a_failed_round_waits_a_period_and_is_reported_until_a_good_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_next_leader_repeats_an_interrupted_round_until_three_have_crashed() {
-    for (crashes, starts) in [(false, "a@0 b@1 c@2 d@3 d@23"), (true, "a@0 b@1 c@2 d@23")] {
+async fn the_third_loss_pauses_a_job_and_a_planned_handover_is_no_loss() {
+    const PAUSED: &str = "a@0 b@1 c@2 d@18";
+    const REPEATED: &str = "a@0 b@1 c@2 d@3";
+    for (event, starts) in [
+        ("crash", PAUSED),
+        ("failing check", PAUSED),
+        ("shutdown", REPEATED),
+        ("maintenance", REPEATED),
+        ("shutdown while a check fails", REPEATED),
+    ] {
         let fleet = Fleet::new(Plan::Succeed);
         let (mut leader, _) = fleet.join("a", PERIOD).await;
+        let mut former = Vec::new();
         for (minute, name) in (1..).zip(["b", "c", "d"]) {
+            let spec = ReporterSpec::new(format!("db-{minute}")).critical();
+            let db = leader.register_reporter(spec).unwrap();
+            db.set_healthy();
             fleet.at_minute(minute).await;
             let (next, _) = fleet.join(name, PERIOD).await;
-            if crashes {
-                crash(&leader).await;
-            } else {
-                leader.stop().await;
+            match event {
+                "crash" => crash(&leader).await,
+                "failing check" => db.set_unhealthy("no route"),
+                "shutdown" => leader.stop().await,
+                "maintenance" => leader.begin_maintenance(""),
+                _ => {
+                    db.set_unhealthy("no route");
+                    sleep(SECOND * 5).await;
+                    leader.stop().await;
+                }
             }
+            // Otherwise the budget would keep the next leader ready.
+            sleep(SECOND * 45).await;
+            leader.stop().await;
+            former.push(db);
             leader = next;
         }
         fleet.at_minute(10).await;
-        if crashes {
-            assert_degraded(
-                &leader,
-                "`import` was interrupted by 3 crashes or lost leases",
-            );
-        } else {
-            assert_healthy(&leader);
-        }
-        fleet.at_minute(24).await;
-        assert_eq!(fleet.starts(), starts);
+        let message = leader.check_state("cluster").unwrap().message().to_owned();
+        let is_reported = message.contains("`import` was interrupted 3 times");
+        assert_eq!(is_reported, starts == PAUSED, "{event}: {message}");
+        fleet.at_minute(22).await;
+        assert_eq!(fleet.starts(), starts, "{event}");
+        assert_healthy(&leader);
         leader.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_round_that_hears_of_a_shutdown_first_is_handed_over() {
+    let fleet = Fleet::new(Plan::Succeed);
+    let health = node("a");
+    let a = Cluster::join(&health, fleet.store.clone()).await.unwrap();
+    let job = Job::every("import", PERIOD, move |round| {
+        let health = health.clone();
+        async move {
+            health.begin_shutdown();
+            Ok(round.proceed()?)
+        }
+    });
+    a.spawn_job(job.timeout(TIMEOUT)).unwrap();
+    sleep(SECOND * 5).await;
+    let (b, _) = fleet.join("b", PERIOD).await;
+    sleep(SECOND * 5).await;
+    assert_eq!(fleet.starts(), "b@0");
+    assert_healthy(&b);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_ordinary_deployment_of_a_frequent_job_reports_nothing() {
+    let store = FaultyStore::default();
+    for name in ["a", "b", "c"] {
+        let health = node(name);
+        let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+        let job = Job::every("poll", SECOND, |round| async move {
+            sleep(SECOND).await;
+            Ok(round.proceed()?)
+        });
+        cluster.spawn_job(job.timeout(SECOND * 2)).unwrap();
+        for _ in 0..205 {
+            sleep(SECOND / 10).await;
+            assert_healthy(&health);
+        }
+        health.stop().await;
+        sleep(SECOND * 30).await;
     }
 }
 
@@ -246,7 +306,8 @@ async fn a_short_period_stores_only_changes_and_does_not_flood_the_log() {
         }
     }
     versions.dedup();
-    assert_eq!(versions.len(), 2);
+    // The first result, the first failure, and the next success. The first start was replaced at once.
+    assert_eq!(versions.len(), 3);
     assert_eq!(
         log.text().matches("no such table").count(),
         2,
@@ -276,8 +337,11 @@ async fn the_metrics_the_page_and_a_new_leader_show_the_last_result() {
     let counts =
         [&a_node, &b_node].map(|node| value(node, "health_cluster_job_rounds_total", succeeded));
     assert_eq!(counts, [Some(1.0), Some(0.0)]);
+    let labels = r#"[("job_name", "import")]"#;
+    let failing = || value(&b_node, "health_cluster_job_failing", labels);
+    assert_eq!(failing(), Some(0.0));
     let name = "health_cluster_job_last_success_timestamp_seconds";
-    assert!(value(&b_node, name, r#"[("job_name", "import")]"#) > Some(1.7e9));
+    assert!(value(&b_node, name, labels) > Some(1.7e9));
 
     let row = extension_sections(&b_node)["cluster"]
         .rows
@@ -293,6 +357,17 @@ async fn the_metrics_the_page_and_a_new_leader_show_the_last_result() {
     a.step_down();
     sleep(MINUTE).await;
     assert!(log.text().contains(result), "{}", log.text());
+
+    *fleet.plan.lock().unwrap() = Plan::Fail;
+    fleet.at_minute(23).await;
+    assert_eq!(failing(), Some(1.0));
+    // A follower also learns when the attempt after a second failure is due.
+    let message = |node: &Health| extension_sections(node)["cluster"].rows[2].message.clone();
+    let first = message(&a_node);
+    fleet.at_minute(27).await;
+    assert!(first.contains("the next attempt is due at"), "{first}");
+    assert_ne!(message(&a_node), first);
+    assert_eq!(message(&a_node), message(&b_node));
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use health_cluster::{Cluster, MemoryStore};
 use health_core::Health;
 use health_testkit::postgres;
+use health_testkit::server::Server;
 
 use crate::examples::Example;
 use crate::process::{Directory, binary, signal};
@@ -19,6 +20,20 @@ const NOT_DUE: &str = "took over the job: the last round succeeded";
 fn sql(start: &str, end: &str) -> &'static str {
     let rest = &GUIDE[GUIDE.find(start).unwrap()..];
     rest.split_once(end).unwrap().0
+}
+
+/// The guide's statement that deletes the record of the job `cleanup`.
+pub(super) fn delete_record() -> &'static str {
+    sql("DELETE FROM health_cluster", "```")
+}
+
+/// Starts the first program of the guide.
+fn start_guide(name: &str, database: &Server) -> Example {
+    Example::start(
+        Command::new(binary("cluster_guide"))
+            .env("DATABASE_URL", postgres::admin_address(database.port))
+            .envs([("HOSTNAME", name), ("PORT", "0")]),
+    )
 }
 
 #[test]
@@ -56,20 +71,54 @@ async fn the_first_program_cleans_up_once_and_a_second_copy_takes_over() {
         .unwrap();
     let expired = "INSERT INTO sessions SELECT generate_series(1, 2500), 'yesterday'";
     admin.batch_execute(expired).await.unwrap();
-    let start = |name| {
-        Example::start(
-            Command::new(binary("cluster_guide"))
-                .env("DATABASE_URL", postgres::admin_address(database.port))
-                .envs([("HOSTNAME", name), ("PORT", "0")]),
-        )
-    };
-    let first = start("first");
+    let first = start_guide("first", &database);
     first.wait_for("the job succeeded");
     assert!(admin.query("TABLE sessions", &[]).await.unwrap().is_empty());
-    let second = start("second");
+    let second = start_guide("second", &database);
     signal(&first.child, "TERM");
     second.wait_for(NOT_DUE);
     drop((first, second, admin));
+    postgres::end(database);
+}
+
+#[tokio::test]
+async fn the_recipe_runs_a_round_now() {
+    let database = postgres::start().await;
+    let admin = postgres::admin(database.port).await;
+    let sessions = sql("CREATE TABLE sessions", "'");
+    admin.batch_execute(sessions).await.unwrap();
+    let first = start_guide("first", &database);
+    first.wait_for("the job succeeded");
+    // The log line may precede the write of the result, which would restore a deleted record.
+    let second = start_guide("second", &database);
+    signal(&first.child, "TERM");
+    second.wait_for(NOT_DUE);
+
+    let expired = "INSERT INTO sessions VALUES (1, 'yesterday')";
+    admin.batch_execute(expired).await.unwrap();
+    assert_eq!(admin.execute(delete_record(), &[]).await.unwrap(), 1);
+    let third = start_guide("third", &database);
+    signal(&second.child, "TERM");
+    third.wait_for("the job succeeded");
+    assert!(admin.query("TABLE sessions", &[]).await.unwrap().is_empty());
+    drop((first, second, third, admin));
+    postgres::end(database);
+}
+
+#[tokio::test]
+async fn the_invoices_fail_without_their_row_in_the_schedule() {
+    let database = postgres::start().await;
+    let pool = PgPool::connect_lazy(&postgres::admin_address(database.port)).unwrap();
+    let schedule = sql("CREATE TABLE schedule", "```");
+    pool.execute(schedule).await.unwrap();
+    // The invoices are not due yet.
+    create_invoices_if_due(pool.clone()).await.unwrap();
+
+    let rename = "UPDATE schedule SET job = 'reminders'";
+    pool.execute(rename).await.unwrap();
+    let error = create_invoices_if_due(pool.clone()).await.unwrap_err();
+    assert!(error.to_string().contains("has no row"), "{error}");
+    pool.close().await;
     postgres::end(database);
 }
 

@@ -1,5 +1,6 @@
 //! What happens to a cluster in production. The replicas are processes of `cluster_node`, seen from outside.
 
+mod bad_rounds;
 mod guide;
 mod incidents;
 #[allow(
