@@ -28,7 +28,7 @@ impl Exit {
             (Self::TermOver, _) | (_, Standing::Over | Standing::Stopping(StopCause::Failure)) => {
                 Ending::Lost
             }
-            // A request to stop explains an error, but neither of these.
+            // A request to stop excuses an error, but not a panic or a timeout.
             (Self::Panic(_) | Self::Timeout(_), _) | (_, Standing::Leading) => Ending::Failed,
             (_, Standing::Stopping(StopCause::Planned)) => Ending::HandedOver,
         }

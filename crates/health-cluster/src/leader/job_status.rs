@@ -46,7 +46,7 @@ pub(crate) struct Rounds {
     pub(crate) failure: Option<String>,
     /// The first attempt of a round that has been unfinished for too long.
     pub(crate) overdue_since_ms: Option<u64>,
-    /// When the latest attempt of this term ended. A change makes the leader publish the new due time.
+    /// When the latest attempt of this term ended. It only makes the leader rewrite its summary, which ignores `due_ms`.
     pub(crate) ended_ms: Option<u64>,
     pub(crate) succeeded_ms: Option<u64>,
     /// Whether this leader has seen that success, instead of reading it from the record.

@@ -9,13 +9,11 @@ use super::context::Context;
 use super::job_status::Rounds;
 use super::leadership::{Halt, Standing};
 use super::runner::{JobPublisher, Runner};
-use super::schedule::{Ending, RoundRecord};
+use super::schedule::{Ending, MIN_STORED_PERIOD, RoundRecord};
 use super::turns::Turn;
 use crate::clock::{millis, rfc3339};
 use crate::store::{StoreError, Version, keys};
 
-/// A job with a shorter period stores only the first attempt of a term, interruptions, and changes of its result.
-const MIN_STORED_PERIOD: Duration = Duration::from_secs(60);
 /// How long a result may still take to be stored when a handover cannot wait any longer.
 const LAST_WRITE: Duration = Duration::from_secs(1);
 
@@ -50,7 +48,12 @@ pub(super) async fn run(
             schedule.end(Ending::HandedOver, "was not called");
         }
         leadership.during(epoch, schedule.store_result()).await?;
-        runner.join(epoch).await?;
+        if let Err(halt) = runner.join(epoch).await {
+            // The round costs its member the lead. Without a loss, each new leader would soon repeat that.
+            schedule.end(Ending::Lost, "blocked its thread");
+            leadership.during(epoch, schedule.store_result()).await?;
+            return Err(halt);
+        }
     }
 }
 
@@ -115,7 +118,7 @@ impl<'a> Schedule<'a> {
             return Ok(());
         }
         let ending = if self.record.epoch == self.epoch {
-            // The response to this member's own start was lost, so the job was never called.
+            // This member has kept its lease. Usually the response to its start was lost, so the job was never called.
             Ending::HandedOver
         } else {
             Ending::Lost
@@ -145,12 +148,17 @@ impl<'a> Schedule<'a> {
     /// Waits until the next attempt is due, and then for its turn if it needs one.
     async fn wait(&self) -> Option<Turn<'a>> {
         sleep(self.due_in()).await;
-        if !self.record.needs_turn() {
+        if !self.record.needs_turn(self.period) {
             return None;
         }
+        let job = self.publisher.name;
+        tracing::info!(
+            job,
+            "waiting for the job's turn, because rounds that keep being interrupted run one at a time"
+        );
         let turns = &self.context.turns;
         let delay = self.context.timings.interval;
-        Some(turns.take(self.publisher.name, self.timeout, delay).await)
+        Some(turns.take(job, self.timeout, delay).await)
     }
 
     /// Records the start of an attempt.

@@ -11,7 +11,9 @@ use crate::clock::millis;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
-/// A round that was lost this often is repeated at once for the last time, and only while no other such round runs.
+/// A job with a shorter period stores only the first attempt of a term, interruptions, and changes of its result.
+pub(crate) const MIN_STORED_PERIOD: Duration = MINUTE;
+/// A further loss pauses the job.
 const TOLERATED_LOSSES: u32 = 2;
 
 /// How an attempt has ended.
@@ -147,8 +149,12 @@ impl RoundRecord {
     }
 
     /// Whether the next loss would pause the job. Such rounds take turns, so that one crash cannot pause two jobs.
-    pub(crate) fn needs_turn(&self) -> bool {
-        self.losses >= TOLERATED_LOSSES
+    ///
+    /// With a short period, the first of a series of crashes may not have been stored. Such a job takes turns one loss
+    /// earlier, because it would otherwise crash beside a round that has been counted in full.
+    pub(crate) fn needs_turn(&self, period: Duration) -> bool {
+        let unstored = u32::from(period < MIN_STORED_PERIOD);
+        self.losses >= TOLERATED_LOSSES - unstored
     }
 
     /// The current round, unless it has succeeded. It has its period and its timeout to do so. A period counts as at
@@ -263,9 +269,11 @@ mod tests {
             ("lost lost lost ok", false, false),
         ] {
             let record = play(attempts);
-            assert_eq!(record.needs_turn(), needs_turn, "{attempts}");
+            assert_eq!(record.needs_turn(MINUTE), needs_turn, "{attempts}");
             assert_eq!(record.failure.is_some(), is_failing, "{attempts}");
         }
+        assert!(play("lost").needs_turn(MINUTE / 2));
+        assert!(!play("lost ok handover").needs_turn(MINUTE / 2));
     }
 
     #[test]

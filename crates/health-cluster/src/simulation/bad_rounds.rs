@@ -49,7 +49,7 @@ fn is_up_to_date(service: &Service, job: &JobSpec, time: Instant) -> bool {
     last_success.is_some_and(|success| success + job.period >= time + job.length)
 }
 
-/// Every round of one job harms its member. Any 18 consecutive seeds cover all combinations for that job.
+/// Every round of one job harms its member. Any 9 consecutive seeds cover each harm with each period.
 async fn harm_for_an_hour(world: Arc<World>, seed: u64) {
     let case = usize::try_from(seed).unwrap();
     let harm = std::slice::from_ref(&HARMS[case / 3 % 3]);
@@ -68,6 +68,24 @@ async fn harm_for_an_hour(world: Arc<World>, seed: u64) {
     let harms = service.events().len();
     assert!((3..=5).contains(&harms), "{}", service.describe());
     assert!(!service.is_healthy(), "{}", service.describe());
+}
+
+/// A frequent job starts to crash its member in the middle of a term, where its attempts are not stored.
+async fn crash_in_the_middle_of_a_term(world: Arc<World>, seed: u64) {
+    let guilty = guilty_job(SECOND * 30, world.choose(&GUILTY_TIMEOUTS), &[Harm::Crash]);
+    let good = JobSpec {
+        length: MINUTE * 2,
+        ..good_job(MINUTE)
+    };
+    let service = Service::start(&world, seed, &[good, guilty], Faults::default);
+    service.repair();
+    service.run_for(MINUTE * 5).await;
+    service.damage();
+    service.run_for(HOUR).await;
+    assert!(service.events().len() <= 5, "{}", service.describe());
+    let successes = service.history(&good).successes;
+    let longest_gap = successes.windows(2).map(|pair| pair[1] - pair[0]).max();
+    assert!(longest_gap < Some(MINUTE * 15), "{}", service.describe());
 }
 
 /// Everything fails for half an hour, and then nothing does. Returns what happened to the members.
@@ -138,6 +156,13 @@ async fn interrupt_each_round(world: Arc<World>, seed: u64) {
 fn a_guilty_job_harms_at_most_five_members_in_an_hour_and_a_good_job_keeps_succeeding() {
     for seed in seeds(9).take(MAX_SEEDS) {
         World::run(seed, |world| harm_for_an_hour(world, seed));
+    }
+}
+
+#[test]
+fn a_frequent_job_that_starts_to_crash_gets_no_other_job_paused() {
+    for seed in seeds(2).take(MAX_SEEDS) {
+        World::run(seed, |world| crash_in_the_middle_of_a_term(world, seed));
     }
 }
 

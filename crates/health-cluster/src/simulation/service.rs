@@ -72,7 +72,7 @@ pub(super) struct History {
 
 /// Why a process exits.
 #[derive(Clone, Copy, PartialEq)]
-enum Exit {
+enum Termination {
     Crash,
     Failure,
     Deployment,
@@ -91,22 +91,22 @@ impl Extension for FailedShutdown {
 struct Process {
     cluster: Cluster,
     db: Reporter,
-    exits: mpsc::UnboundedSender<Exit>,
+    exits: mpsc::UnboundedSender<Termination>,
 }
 
 impl Process {
     /// Requests an exit. A process that is already exiting ignores the request.
-    fn exit(&self, exit: Exit) {
+    fn exit(&self, exit: Termination) {
         let _ = self.exits.send(exit);
     }
 
-    async fn wait_for_exit(&self, mut exits: mpsc::UnboundedReceiver<Exit>) -> Exit {
+    async fn wait_for_exit(&self, mut exits: mpsc::UnboundedReceiver<Termination>) -> Termination {
         let exit = exits.recv().await.unwrap();
         let health = &self.cluster.health;
         match exit {
-            Exit::Crash => return exit,
-            Exit::Failure => health.attach("shutdown", FailedShutdown).unwrap(),
-            Exit::Deployment => {}
+            Termination::Crash => return exit,
+            Termination::Failure => health.attach("shutdown", FailedShutdown).unwrap(),
+            Termination::Deployment => {}
         }
         health.begin_shutdown();
         health.stop().await;
@@ -156,11 +156,16 @@ impl Service {
         self.state().is_repaired = true;
     }
 
+    /// Undoes [`repair`](Self::repair).
+    pub(super) fn damage(&self) {
+        self.state().is_repaired = false;
+    }
+
     /// Replaces the process of the replica `name`, if it is running.
     pub(super) fn deploy(&self, name: u64) {
         let mut state = self.state();
         if let Some(process) = state.processes.get(&name) {
-            process.exit(Exit::Deployment);
+            process.exit(Termination::Deployment);
             state.events.push(Event::Deployed);
         }
     }
@@ -247,7 +252,7 @@ impl Service {
         loop {
             let started = Instant::now();
             let exit = self.run_process(name, faults.clone()).await;
-            if exit == Exit::Deployment || started.elapsed() >= BACKOFF_RESET {
+            if exit == Termination::Deployment || started.elapsed() >= BACKOFF_RESET {
                 backoff = MIN_BACKOFF;
             }
             sleep(backoff).await;
@@ -255,7 +260,7 @@ impl Service {
         }
     }
 
-    async fn run_process(self: &Arc<Self>, name: u64, faults: Faults) -> Exit {
+    async fn run_process(self: &Arc<Self>, name: u64, faults: Faults) -> Termination {
         let (cluster, driver) = self.world.join_with_interval(name, LEASE, INTERVAL, faults);
         let spec = ReporterSpec::new("db").critical();
         let db = cluster.health.register_reporter(spec).unwrap();
@@ -312,10 +317,10 @@ impl Service {
         self.state().events.push(Event::Harmed(harm));
         match harm {
             Harm::Crash => {
-                process.exit(Exit::Crash);
+                process.exit(Termination::Crash);
                 pending::<()>().await;
             }
-            Harm::Shutdown => process.exit(Exit::Failure),
+            Harm::Shutdown => process.exit(Termination::Failure),
             Harm::Unready => process.db.report(false),
         }
     }

@@ -201,6 +201,59 @@ async fn the_third_loss_pauses_a_job_and_a_planned_handover_is_no_loss() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_round_succeeds_within_one_pause_after_an_outage_that_all_members_share() {
+    let fleet = Fleet::new(Plan::Fail);
+    let mut members = Vec::new();
+    for name in ["a", "b", "c"] {
+        let (health, _) = fleet.join(name, MINUTE * 1440).await;
+        let spec = ReporterSpec::new("db").critical();
+        let db = health.register_reporter(spec).unwrap();
+        db.set_healthy();
+        members.push((health, db));
+    }
+    fleet.at_minute(1).await;
+    for (_, db) in &members {
+        db.set_unhealthy("no route");
+    }
+    fleet.at_minute(7).await;
+    *fleet.plan.lock().unwrap() = Plan::Succeed;
+    for (_, db) in &members {
+        db.set_healthy();
+    }
+    fleet.at_minute(13).await;
+    assert_eq!(fleet.starts(), "a@0 a@4 a@10");
+    for (health, _) in &members {
+        assert_healthy(health);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_round_that_blocks_its_thread_is_lost_because_its_member_steps_down() {
+    let store = FaultyStore::default();
+    let builder = crate::builder(&node("a")).lease(SECOND);
+    let a = builder.join(store.clone()).await.unwrap();
+    let (_release, blocked) = std::sync::mpsc::channel::<()>();
+    let mut blocked = Some(blocked);
+    let job = Job::every("import", PERIOD, move |_| {
+        let blocked = blocked.take();
+        async move {
+            let _ = tokio::task::block_in_place(|| blocked.map(|receiver| receiver.recv()));
+        }
+    });
+    a.spawn_job(job.timeout(SECOND / 10)).unwrap();
+    let is_lost = async || {
+        let record = store.records.get("job/import").await.unwrap();
+        record.is_some_and(|record| String::from_utf8_lossy(&record.value).contains("\"lost\""))
+    };
+    let lost = async {
+        while !is_lost().await {
+            sleep(SECOND / 20).await;
+        }
+    };
+    tokio::time::timeout(MINUTE, lost).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_round_that_hears_of_a_shutdown_first_is_handed_over() {
     let fleet = Fleet::new(Plan::Succeed);
     let health = node("a");

@@ -3,8 +3,9 @@
 use std::process::Command;
 
 use futures_util::future::join_all;
-use health_cluster::{Cluster, MemoryStore};
+use health_cluster::{Cluster, MemoryStore, Store};
 use health_core::Health;
+use health_shutdown::Shutdown;
 use health_testkit::postgres;
 use health_testkit::server::Server;
 
@@ -103,6 +104,39 @@ async fn the_recipe_runs_a_round_now() {
     assert!(admin.query("TABLE sessions", &[]).await.unwrap().is_empty());
     drop((first, second, third, admin));
     postgres::end(database);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_round_that_stops_at_the_announcement_is_handed_over_or_lost_by_the_reason() {
+    for (has_failed, ending) in [(false, "handed_over"), (true, "lost")].repeat(50) {
+        let health = Health::new();
+        let builder = Shutdown::builder(&health).drain_delay(Duration::ZERO);
+        let shutdown = builder.signals(None).print_report(false).install().unwrap();
+        let store = MemoryStore::new();
+        let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+        let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
+        let watched = shutdown.clone();
+        let job = Job::every("import", Duration::from_hours(24), move |_| {
+            let announced = watched.announced();
+            started.send(()).unwrap();
+            async { Err(announced.await.to_string().into()) }
+        });
+        let job = job.timeout(Duration::from_secs(60));
+        cluster.spawn_job(job).unwrap();
+        health.start().unwrap();
+        starts.recv().await;
+        if has_failed {
+            let fails = |_| async { Err("a bug".into()) };
+            let limit = Duration::from_secs(60);
+            shutdown.spawn_worker("mail", limit, fails).unwrap();
+        } else {
+            shutdown.request("a deployment");
+        }
+        let _ = shutdown.run().await;
+        let record = store.get("job/import").await.unwrap().unwrap();
+        let record: serde_json::Value = serde_json::from_slice(&record.value).unwrap();
+        assert_eq!(record["ending"], ending, "{record}");
+    }
 }
 
 #[tokio::test]
