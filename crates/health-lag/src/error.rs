@@ -26,9 +26,6 @@ pub enum LagError {
     /// The monitor already has 100,000 followers, or the source 10,000.
     #[error("too many followers: a monitor can have 100000, and a source 10000")]
     Full,
-    /// The pushed lag is negative, infinite, NaN or too large.
-    #[error("the lag is {0} s; expected a finite number of seconds, at least 0")]
-    InvalidLag(f64),
     /// The follower is no longer registered.
     #[error("the follower is no longer registered")]
     Unregistered,

@@ -116,7 +116,6 @@
 //! | `health_lag_followers_missing{leader}` | how many [required](Expected::AtLeast) followers the leader's sources do not list |
 //! | `health_lag_followers_not_shown` | the number of followers without series, since only the 1,000 least healthy get them |
 //! | `health_lag_samples_total` | samples that were taken |
-//! | `health_lag_samples_refused_total` | samples that were refused |
 //! | `health_lag_level_changes_total` | changes of a follower's level |
 //! | `health_lag_alerts_total{kind,event}` | alerts, where `event` is `firing` or `resolved` |
 //! | `health_lag_alerts_dropped_total` | alerts that were dropped from the list because it was full |

@@ -159,7 +159,6 @@ impl LagMonitor {
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Statistics {
             samples: count(&self.shared.samples),
-            refused: count(&self.shared.refused),
             level_changes: count(&self.shared.level_changes),
             alerts_dropped: self.shared.alerts().dropped,
             uptime: now,

@@ -281,7 +281,6 @@ mod tests {
             breach_predicted: false,
             catch_up: Crossing::Unknown,
             samples: u64::from(lag.is_some()),
-            refused: 0,
             predicted: None,
             is_stuck: false,
             history: History::default(),

@@ -74,16 +74,8 @@ impl Follower {
     ///
     /// # Errors
     ///
-    /// Returns [`LagError::InvalidLag`] if the lag is negative or not finite, and [`LagError::Unregistered`] if the
-    /// follower is no longer registered.
-    pub fn push_lag(&self, lag_seconds: f64, entries: u64) -> Result<(), LagError> {
-        let Ok(lag) = Duration::try_from_secs_f64(lag_seconds) else {
-            if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
-                tracker.refused += 1;
-                self.shared.refused.fetch_add(1, Ordering::Relaxed);
-            }
-            return Err(LagError::InvalidLag(lag_seconds));
-        };
+    /// Returns [`LagError::Unregistered`] if the follower is no longer registered.
+    pub fn push_lag(&self, lag: Duration, entries: u64) -> Result<(), LagError> {
         self.observe(self.shared.now(), &Measurement::Lag { lag, entries })
     }
 

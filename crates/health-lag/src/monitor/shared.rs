@@ -34,7 +34,6 @@ pub(crate) struct Shared {
     /// Notified after each sample.
     pub(crate) sampled: Notify,
     pub(crate) samples: AtomicU64,
-    pub(crate) refused: AtomicU64,
     pub(crate) level_changes: AtomicU64,
     /// Weak, because the node owns the monitor.
     pub(crate) health: WeakHealth,
@@ -84,7 +83,6 @@ impl Shared {
             alerts: Mutex::new(AlertList::new()),
             sampled: Notify::new(),
             samples: AtomicU64::new(0),
-            refused: AtomicU64::new(0),
             level_changes: AtomicU64::new(0),
             health: WeakHealth::new(health),
             redaction: redaction(health),

@@ -43,8 +43,6 @@ pub struct Statistics {
     pub p99: Option<Duration>,
     /// The number of samples so far, including those of followers that are no longer registered.
     pub samples: u64,
-    /// The number of refused samples.
-    pub refused: u64,
     /// The number of times that a follower's level has changed.
     pub level_changes: u64,
     /// The number of alerts that the list dropped because it was full.

@@ -94,8 +94,6 @@ pub struct FollowerStatus {
     pub catch_up: Crossing,
     /// The number of samples.
     pub samples: u64,
-    /// The number of refused samples.
-    pub refused: u64,
     #[serde(skip)]
     pub(crate) is_stuck: bool,
     #[serde(skip)]
@@ -149,7 +147,6 @@ impl FollowerStatus {
             breach_predicted: tracker.is_breach_predicted(),
             catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
             samples: tracker.samples,
-            refused: tracker.refused,
             is_stuck: tracker.state.is_stuck,
             history: tracker.history.clone(),
             at: now,

@@ -77,7 +77,6 @@ pub(crate) struct FollowerTracker {
     pub(crate) state: StateTracker,
     pub(crate) history: History,
     pub(crate) samples: u64,
-    pub(crate) refused: u64,
     /// Why there has been no sample since the last one.
     pub(crate) source_error: Option<Arc<str>>,
     /// What the source said about the follower in its last reading.

@@ -128,8 +128,6 @@ fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
         .value(to_f64(not_shown as u64)),
         Metric::counter("health_lag_samples_total", "Samples taken.")
             .value(to_f64(statistics.samples)),
-        Metric::counter("health_lag_samples_refused_total", "Samples refused.")
-            .value(to_f64(statistics.refused)),
         Metric::counter(
             "health_lag_level_changes_total",
             "How often a level changed.",

@@ -223,7 +223,7 @@ async fn wait_for_needs_the_position_in_the_same_epoch() {
     assert_eq!(result, Err(WaitError::Unregistered("a".into())));
 
     let measured = monitor.register_follower("c").unwrap();
-    measured.push_lag(0.0, 0).unwrap();
+    measured.push_lag(Duration::ZERO, 0).unwrap();
     let result = measured.wait_for(1, MOMENT).await;
     assert_eq!(result, Err(WaitError::NoPositions("c".into())));
     measured.push(idle().waitable(false).stopped(true)).unwrap();

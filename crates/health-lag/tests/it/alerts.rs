@@ -18,7 +18,7 @@ fn alarm(monitor: &LagMonitor, followers: u64) {
         let follower = monitor
             .register_follower(&format!("node-{number:05}"))
             .unwrap();
-        follower.push_lag(40.0, 5).unwrap();
+        follower.push_lag(Duration::from_secs(40), 5).unwrap();
     }
 }
 
@@ -72,7 +72,9 @@ async fn each_alert_is_one_line_at_its_level_and_the_check_adds_none() {
     let follower = monitor.register_follower("standby").unwrap();
     for (lag, entries) in [(0.0, 0), (6.6, 1), (40.0, 1), (0.0, 0)] {
         for _ in 0..8 {
-            follower.push_lag(lag, entries).unwrap();
+            follower
+                .push_lag(Duration::from_secs_f64(lag), entries)
+                .unwrap();
             sleep(secs(1)).await;
         }
     }

@@ -1,5 +1,7 @@
 //! What a monitor adds to its node without further calls.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use health_core::integration::{extension_metrics, extension_sections};
 use health_core::{CheckExt, CheckStatus, Health};
@@ -74,7 +76,7 @@ async fn the_output_is_bounded_with_10_000_failing_followers() {
         let follower = monitor
             .register_follower(number.to_string().as_str())
             .unwrap();
-        follower.push_lag(40.0, 1).unwrap();
+        follower.push_lag(Duration::from_secs(40), 1).unwrap();
     }
     sleep(secs(11)).await;
     assert_eq!(health.report().checks.len(), 1);

@@ -70,7 +70,7 @@ impl At for Follower {
 
     fn push_lag_at(&self, at: Duration, lag: f64, entries: u64) -> Result<(), LagError> {
         advance_to(at);
-        self.push_lag(lag, entries)
+        self.push_lag(Duration::from_secs_f64(lag), entries)
     }
 }
 

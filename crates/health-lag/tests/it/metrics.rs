@@ -36,10 +36,9 @@ async fn each_follower_has_its_metrics() {
     let monitor = LagMonitor::new(&health).unwrap();
     for (name, lag) in [("a", 1.5), ("b", 40.0), ("c", 2.0)] {
         let follower = monitor.register_follower(name).unwrap();
-        follower.push_lag(lag, 7).unwrap();
+        follower.push_lag(Duration::from_secs_f64(lag), 7).unwrap();
     }
     monitor.register_follower("aa").unwrap();
-    let _ = monitor.follower("a").unwrap().push_lag(f64::NAN, 1);
     let text = scrape(&health);
     for line in [
         "health_lag_seconds{follower=\"a\"} 1.5",
@@ -54,7 +53,6 @@ async fn each_follower_has_its_metrics() {
         "health_lag_followers_not_shown 0",
         "health_lag_max_seconds 40",
         "health_lag_samples_total 3",
-        "health_lag_samples_refused_total 1",
         "health_lag_alerts_total{event=\"firing\",kind=\"lag\"} 1",
         "health_lag_alerts_total{event=\"resolved\",kind=\"lag\"} 0",
         "health_lag_alerts_dropped_total 0",
@@ -105,7 +103,7 @@ async fn the_forecast_is_exported() {
                 .unwrap()
                 .lag_duration();
             let lag = lag.map_or(0.0, |lag| lag.as_secs_f64()) + 0.5;
-            follower.push_lag(lag, 1).unwrap();
+            follower.push_lag(Duration::from_secs_f64(lag), 1).unwrap();
         }
         scrape(&health)
     };
@@ -140,7 +138,7 @@ async fn the_least_healthy_followers_have_series() {
     for number in 0..=1_000 {
         let follower = monitor.register_follower(&format!("{number:04}")).unwrap();
         let lag = if number == 1_000 { 40.0 } else { 1.0 };
-        follower.push_lag(lag, 1).unwrap();
+        follower.push_lag(Duration::from_secs_f64(lag), 1).unwrap();
     }
     let text = scrape(&health);
     assert!(text.contains("follower=\"1000\"") && !text.contains("follower=\"0999\""));

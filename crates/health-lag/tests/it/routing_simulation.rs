@@ -143,7 +143,7 @@ impl Feed {
                 let (follower, sample) = (&followers[replica], reading.sample.clone().unwrap());
                 let pushed = match self {
                     Self::PushedWithTime => follower.push(sample.started(started)),
-                    Self::PushedLag => follower.push_lag(lags[replica].as_secs_f64(), 1),
+                    Self::PushedLag => follower.push_lag(lags[replica], 1),
                     _ => follower.push(sample),
                 };
                 pushed.unwrap();
@@ -190,9 +190,8 @@ async fn no_follower_is_fresher_than_the_truth() {
             for status in monitor.statuses() {
                 let truth = database.true_lag(status.follower.parse().unwrap());
                 let bound = status.lag_at_most.unwrap_or(Duration::MAX);
-                // `push_lag` rounds to a float.
                 assert!(
-                    truth.saturating_sub(bound) < millis(1),
+                    truth <= bound,
                     "seed {seed}, {feed:?}: {bound:?} for {truth:?}"
                 );
             }

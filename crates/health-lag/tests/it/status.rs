@@ -88,18 +88,15 @@ async fn a_measured_lag_has_a_level_and_a_forecast() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_invalid_sample_is_refused_and_counted() {
+async fn the_largest_lag_is_critical() {
     let (monitor, follower) = one_follower();
-    follower.push_lag_at(secs(1), 2.0, 10).unwrap();
-    for lag in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -0.1, 1e300] {
-        let error = follower.push_lag_at(secs(2), lag, 10).unwrap_err();
-        assert!(error.to_string().contains("finite"), "{error}");
+    for (second, lag) in (1..).zip([Duration::MAX, secs(2), Duration::MAX, Duration::MAX]) {
+        crate::advance_to(secs(second));
+        follower.push_lag(lag, u64::MAX).unwrap();
+        assert_eq!(status(&follower, second).lag, Some(Lag::Exact(lag)));
     }
-    let after = status(&follower, 2);
-    assert_eq!(after.lag, Some(Lag::Exact(secs(2))));
-    assert_eq!((after.samples, after.refused), (1, 5));
-    let statistics = monitor.statistics();
-    assert_eq!((statistics.samples, statistics.refused), (1, 5));
+    assert!(status(&follower, 5).explain().contains("days"));
+    assert_eq!(monitor.statistics().critical, 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,7 +23,7 @@ fn samples_and_alerts_of_many_threads_are_counted_exactly() {
             scope.spawn(move || {
                 for sample in 1..=SAMPLES {
                     let lag = if sample % 2 == 1 { 40.0 } else { 0.5 };
-                    follower.push_lag(lag, 1).unwrap();
+                    follower.push_lag(Duration::from_secs_f64(lag), 1).unwrap();
                 }
                 follower.unregister();
             });
@@ -61,7 +61,7 @@ fn followers_can_be_registered_and_unregistered_while_others_push() {
                         .register_follower_of(&format!("node-{number}"), "leader")
                         .unwrap();
                     for _ in 0..5 {
-                        follower.push_lag(40.0, round).unwrap();
+                        follower.push_lag(Duration::from_secs(40), round).unwrap();
                     }
                     let _ = monitor.statistics();
                     follower.unregister();

@@ -1,6 +1,8 @@
 //! Missing samples and due alerts are noticed by the task of the monitor, or when the status is
 //! read.
 
+use std::time::Duration;
+
 use health_lag::Sample;
 use tokio::time::{advance, sleep};
 
@@ -11,12 +13,12 @@ async fn missing_samples_and_confirmed_alerts_are_noticed_in_time() {
     let (_health, monitor) = started();
     let follower = monitor.register_follower("b").unwrap();
     for _ in 0..5 {
-        follower.push_lag(1.0, 3).unwrap();
+        follower.push_lag(Duration::from_secs(1), 3).unwrap();
         sleep(secs(1)).await;
     }
     for _ in 0..3 {
         assert_eq!(alert_log(&monitor), [""; 0]);
-        follower.push_lag(6.0, 3).unwrap();
+        follower.push_lag(Duration::from_secs(6), 3).unwrap();
         sleep(secs(1)).await;
     }
     assert_eq!(alert_log(&monitor), ["b lag:firing"]);

@@ -76,7 +76,7 @@ impl Node {
         let lag = LagMonitor::new(health).unwrap();
         lag.register_follower("replica")
             .unwrap()
-            .push_lag(1.5, 7)
+            .push_lag(Duration::from_millis(1_500), 7)
             .unwrap();
         health.start().unwrap();
         health.run_now("db").await.unwrap();

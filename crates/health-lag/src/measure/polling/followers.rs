@@ -197,7 +197,7 @@ impl PolledFollowers {
         let (follower, reading) = (&known.follower, worst(name, readings));
         follower.describe_poll(self.timing, reading.remark.as_deref());
         match &reading.sample {
-            // The follower counts the samples that it refuses.
+            // A follower that the service has just unregistered returns with the next poll.
             Ok(sample) => drop(follower.push(*sample)),
             Err(error) => follower.push_error(error),
         }

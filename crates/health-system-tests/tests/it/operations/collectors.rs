@@ -44,7 +44,7 @@ fn lag(health: &Health) -> (LagMonitor, String) {
     let longest = ":".repeat(60);
     for (name, lag) in [("a-Z_0.9:1", 1.5), (&*longest, 1e9), ("..", 0.0)] {
         let follower = monitor.register_follower(name).unwrap();
-        follower.push_lag(lag, 7).unwrap();
+        follower.push_lag(Duration::from_secs_f64(lag), 7).unwrap();
     }
     monitor.register_follower("silent").unwrap();
     // Characters that could end a label are not allowed in names.

@@ -42,7 +42,7 @@ async fn the_limits_of_a_lag_are_those_of_the_program() {
     let follower = monitor.register_follower("b").unwrap();
     for _ in 0..2 {
         tokio::time::advance(Duration::from_secs(1)).await;
-        follower.push_lag(0.0, 0).unwrap();
+        follower.push_lag(Duration::ZERO, 0).unwrap();
     }
     while !follower
         .status()
