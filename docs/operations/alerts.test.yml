@@ -413,7 +413,7 @@ tests:
             exp_annotations:
               summary: "replication lag of r1 will be critical within a minute, predicted by a"
               description: "The follower applies changes more slowly than the leader writes them. Reduce the writes to the leader or the reads from this follower."
-      - { alertname: HealthLagBreachPredicted, eval_time: 2m, exp_alerts: [] }
+      - { alertname: HealthLagBreachPredicted, eval_time: 3m30s, exp_alerts: [] }
 
   - name: the conditions of a follower
     interval: 15s
@@ -465,6 +465,39 @@ tests:
               summary: "db1 has too few followers, seen by a"
               description: "Check that the followers run and follow this leader. The check `lag` names those that it saw leave."
       - { alertname: HealthFollowersMissing, eval_time: 4m, exp_alerts: [] }
+
+  - name: some rule fires from the first one until a silent follower returns, and none for a short absence
+    interval: 15s
+    input_series:
+      # The follower of `a` falls silent at 15 s, is critical from 45 s, is dropped at 75 s, and returns at 5 min.
+      - series: health_lag_breach_predicted{instance="a", follower="r1"}
+        values: 0 0 1 0 0 stale _x14 0x20
+      - series: health_lag_level{instance="a", follower="r1"}
+        values: 0 0 1 2 2 stale _x14 0x20
+      - series: health_lag_followers_missing{instance="a", leader="db1"}
+        values: 0x4 1x14 0x20
+      # That of `b` is critical from the start, and has no data from 75 s. It is dropped at 150 s.
+      - series: health_lag_level{instance="b", follower="r1"}
+        values: 2x9 stale _x9 0x20
+      - series: health_lag_condition{instance="b", follower="r1", condition="no_data"}
+        values: 0x4 1x4 stale _x9 0x20
+      - series: health_lag_followers_missing{instance="b", leader="db1"}
+        values: 0x9 1x9 0x20
+      # That of `c` is stopped at one scrape, and absent at another.
+      - series: health_lag_condition{instance="c", follower="r1", condition="stalled"}
+        values: 0 0 1 0 stale 0x35
+      - series: health_lag_followers_missing{instance="c", leader="db1"}
+        values: 0x3 1 0x35
+    promql_expr_test:
+      # The number of evaluations from 30 s to 285 s at which an alert fires. There are 18.
+      - expr: count_over_time(count by (instance) (ALERTS{alertstate="firing", alertname=~"Health(Lag|Replication|Followers).*"})[260s:15s])
+        eval_time: 285s
+        exp_samples:
+          - { labels: '{instance="a"}', value: 18 }
+          - { labels: '{instance="b"}', value: 18 }
+      - expr: ALERTS{alertname=~"Health(Lag|Replication|Followers).*"}
+        eval_time: 5m
+        exp_samples: []
 
   - name: a lag source that fails for minutes, and one that fails once
     interval: 15s

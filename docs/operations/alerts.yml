@@ -82,12 +82,16 @@ groups:
   - name: health-lag
     rules:
       # The nodes compare each lag with its limits (5 s and 30 s by default), and export the level.
+      # A fault that gets worse passes from one of these rules to the next: predicted, critical, broken, missing. Each
+      # keeps firing until the next one has waited out its `for`. That takes Prometheus 2.42 or later.
+
       # Without samples the level is out of date. HealthReplicationBroken fires instead.
       - alert: HealthLagCritical
         expr: |
           health_lag_level == 2
             unless on (instance, follower) health_lag_condition{condition="no_data"} == 1
         for: 30s
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
           summary: "replication lag of {{ $labels.follower }} is critical, measured by {{ $labels.instance }}"
@@ -96,6 +100,7 @@ groups:
       # No `for`: a breach is predicted only a minute ahead, and only once the lag has reached the warning limit.
       - alert: HealthLagBreachPredicted
         expr: health_lag_breach_predicted == 1
+        keep_firing_for: 2m
         labels: { severity: warning }
         annotations:
           summary: "replication lag of {{ $labels.follower }} will be critical within a minute, predicted by {{ $labels.instance }}"
@@ -105,6 +110,7 @@ groups:
       - alert: HealthReplicationBroken
         expr: health_lag_condition{condition=~"stalled|no_data|follower_ahead"} == 1
         for: 30s
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} reports {{ $labels.condition }} for the follower {{ $labels.follower }}"
