@@ -3,6 +3,7 @@
 pub(crate) mod level;
 pub(crate) mod list;
 pub(crate) mod state;
+pub(crate) mod stops;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -19,9 +20,11 @@ use crate::convert::{optional_seconds, unix_seconds};
 pub enum AlertKind {
     /// The lag or the backlog has reached a limit. A warning that becomes critical fires again.
     Lag,
-    /// The follower is behind and makes no progress, or reports that it has stopped.
+    /// The follower is behind and makes no progress, or has been stopped for the
+    /// [`silence`](crate::LagOptions::silence) limit. Its stops add up until it has replicated for a minute.
     Stalled,
-    /// No sample has arrived for the [`silence`](crate::LagOptions::silence) limit.
+    /// No sample has arrived for the [`silence`](crate::LagOptions::silence) limit. A failing source without a known
+    /// follower raises this alert for its server.
     NoData,
     /// The follower has applied more than its leader has written.
     FollowerAhead,
@@ -62,11 +65,13 @@ impl AlertKind {
 pub enum AlertEvent {
     /// The problem has started, or has become worse.
     ///
-    /// A critical lag, a stall and missing data fire at once. Missing followers are reported after the
+    /// A critical lag, a stall and missing data fire at once. Missing and stopped followers are reported after the
     /// [`silence`](crate::LagOptions::silence) limit, and other problems once samples have confirmed them for 2 s.
-    /// During the [cooldown](crate::LagOptions::cooldown), only a worse alert fires again.
+    /// During the [cooldown](crate::LagOptions::cooldown), only a worse alert fires again. But if a follower leaves
+    /// during a critical alert, and too few remain, that is reported at once.
     Firing,
-    /// The problem has been over for 5 s (1 s for a prediction), or the follower has left the monitor.
+    /// The problem has been over for 5 s (1 s for a prediction), a worse one has replaced it, or the follower has left
+    /// the monitor. Only the first case is [a recovery](Alert::is_recovery).
     Resolved,
 }
 
@@ -87,12 +92,15 @@ impl AlertEvent {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Alert {
-    /// The name of the follower, or that of the leader for [`AlertKind::TooFewFollowers`].
+    /// The name of the follower, or that of the leader if the alert is about a source.
     pub follower: Arc<str>,
     /// The problem that the alert reports.
     pub kind: AlertKind,
     /// Whether the alert fired or resolved.
     pub event: AlertEvent,
+    /// Whether the alert has resolved because its problem is over. Use it to tell good news from an alert that only
+    /// ends, such as a prediction that has come true.
+    pub is_recovery: bool,
     /// The severity of the alert. A resolved alert has the level that it last had.
     pub level: Level,
     /// The lag at that time, or its lower bound; `None` if it is unknown, as for a follower without data.

@@ -80,8 +80,8 @@
 //!
 //! | the check is | if a follower | or if a source |
 //! |---|---|---|
-//! | unhealthy | has a critical lag or backlog, has stalled or stopped, is ahead of its leader, or has no data | has never responded, or has failed or listed too few followers for [`LagOptions::silence`] |
-//! | degraded | is at the warning level, was reset, has an unknown lag, or has no sample from the last poll | failed its last poll, listed too few followers, or named a follower that the monitor refused |
+//! | unhealthy | has a critical lag or backlog, has stalled, has been stopped for [`LagOptions::silence`], is ahead of its leader, or has no data | has never responded, or has failed or listed too few followers for [`LagOptions::silence`] |
+//! | degraded | is at the warning level, has just stopped, was reset, has an unknown lag, or has no sample from the last poll | failed its last poll, listed too few followers, or named a follower that the monitor refused |
 //!
 //! Each source says which followers are [`Expected`]. The check is healthy without any followers if none are.
 //!
@@ -160,6 +160,8 @@ pub use alert::{Alert, AlertEvent, AlertKind};
 #[cfg(feature = "deserialize")]
 pub use config::PollConfig;
 pub use error::LagError;
+#[doc(hidden)]
+pub use measure::leader_query::query_leader;
 pub use measure::polling::{Poller, Polling};
 pub use measure::sample::{Evidence, Lag, Sample};
 pub use measure::source::{Expected, FollowerReading, LagSource, PollState, Readings, SourceError};

@@ -108,6 +108,8 @@ impl LagOptions {
     /// Sets how long a follower may go without a sample before it has no data. The default is 10 s. Raise it if a
     /// restart or a failover of your database takes longer.
     ///
+    /// A follower may be missing or stopped, and a source may fail, for the same time before an alert fires.
+    ///
     /// A follower always gets at least 3 intervals between samples. Before the second sample, the monitor assumes an
     /// interval of 10 s.
     pub fn silence(mut self, time: Duration) -> Self {

@@ -80,13 +80,8 @@ async fn query(
 }
 
 fn source_error(error: ServerError) -> SourceError {
-    error_of(NAME, error)
-}
-
-/// The error of the server that messages call `name`.
-fn error_of(name: &str, error: ServerError) -> SourceError {
     let is_permanent = error.kind().is_permanent();
-    let (message, private) = error.into_parts(name);
+    let (message, private) = error.into_parts(NAME);
     let error = SourceError::new(message).permanent(is_permanent);
     match private {
         Some(private) => error.with_error(private),

@@ -30,7 +30,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
-use health_lag::{Expected, FollowerReading, LagSource, Position, Readings, Sample, SourceError};
+use health_lag::{
+    Expected, FollowerReading, LagSource, Position, Readings, Sample, SourceError, query_leader,
+};
 use redis::InfoDict;
 
 use crate::NAME;
@@ -159,10 +161,16 @@ impl RedisReplica {
         let (Ok(own), Some(primary)) = (primary_position(replica), &self.primary) else {
             return false;
         };
-        let primary = query(primary)
-            .await
-            .and_then(|info| primary_position(&info));
+        let primary = self.query_primary(primary).await;
         primary.is_ok_and(|primary| primary.replication_id == own.replication_id)
+    }
+
+    async fn query_primary(
+        &self,
+        primary: &ConnectionSource,
+    ) -> Result<StreamPosition, SourceError> {
+        let position = async { primary_position(&query(primary).await?) };
+        query_leader(&self.name, Box::pin(position)).await
     }
 }
 
@@ -190,7 +198,7 @@ impl LagSource for RedisReplica {
         }
         let replica = ReplicaState::read(&info)?;
         let primary = match &self.primary {
-            Some(primary) => Some(primary_position(&query(primary).await?)?),
+            Some(primary) => Some(self.query_primary(primary).await?),
             None => None,
         };
         let mut reading = FollowerReading::new(&self.name, replica.sample(primary));

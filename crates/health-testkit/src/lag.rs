@@ -4,7 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use health_core::{Health, Outcome, Registration, check_fn_with_state};
-use health_lag::{FollowerReading, LagMonitor, LagSource, Readings, Sample, SourceError};
+use health_lag::broadcast::Receiver;
+use health_lag::{
+    Alert, FollowerReading, LagMonitor, LagOptions, LagSource, Readings, Sample, SourceError,
+};
 use tokio::time::{sleep, timeout};
 
 use crate::harness::{WAIT_LIMIT, eventually};
@@ -81,6 +84,68 @@ impl Routed {
         })
         .await;
         assert!(!self.is_within(written.elapsed().saturating_sub(PAUSE)));
+    }
+}
+
+/// A monitor of one source of the leader `db1`, and a subscriber to its alerts.
+///
+/// Its limits of the lag are out of reach, so that only stalls, stops and absences raise alerts.
+pub struct Pager {
+    health: Health,
+    monitor: LagMonitor,
+    alerts: Receiver<Arc<Alert>>,
+}
+
+impl Pager {
+    pub fn start(source: impl LagSource) -> Self {
+        let health = Health::new();
+        health.start().unwrap();
+        let options = LagOptions::new()
+            .warning(Duration::from_mins(10))
+            .critical(Duration::from_mins(20))
+            .stalled(Duration::from_secs(10));
+        let monitor = LagMonitor::with_options(&health, options).unwrap();
+        let alerts = monitor.subscribe();
+        let poller = monitor.poll("db1", source).timeout(Duration::from_secs(2));
+        poller.interval(Duration::from_millis(100)).start().unwrap();
+        Self {
+            health,
+            monitor,
+            alerts,
+        }
+    }
+
+    /// Waits until the status and the message of the check, such as `healthy: no followers`, start with `words`.
+    pub async fn check_says(&self, words: &str) {
+        let begin = Instant::now();
+        loop {
+            let state = self.health.run_now("lag").await.unwrap();
+            let text = format!("{}: {}", state.status().as_str(), state.message());
+            if text.starts_with(words) {
+                return;
+            }
+            assert!(begin.elapsed() < WAIT_LIMIT, "expected {words:?}: {text}");
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Asserts that the next alerts are these, each as `follower kind event`. Returns their messages.
+    pub async fn receives(&mut self, expected: &[&str]) -> Vec<String> {
+        let mut messages = Vec::new();
+        for expected in expected {
+            let alert = timeout(WAIT_LIMIT, self.alerts.recv()).await;
+            let alert = alert.expect(expected).unwrap();
+            let kind = alert.kind.as_str();
+            let actual = format!("{} {kind} {}", alert.follower, alert.event.as_str());
+            assert_eq!(actual, *expected, "{:#?}", self.monitor.alerts());
+            messages.push(alert.message.clone());
+        }
+        messages
+    }
+
+    /// Asserts that no further alert has arrived.
+    pub fn assert_quiet(&self) {
+        assert!(self.alerts.is_empty(), "{:#?}", self.monitor.alerts());
     }
 }
 

@@ -88,6 +88,12 @@ impl Server {
         });
     }
 
+    /// Stops the server by a signal on which it cleans up, so that it can be restarted.
+    pub fn stop(&mut self, signal: Signal) {
+        self.signal(signal);
+        self.child.wait().unwrap();
+    }
+
     /// Starts the server again, with the same port and directory.
     pub fn restart(&mut self) {
         until("the server's return", || {

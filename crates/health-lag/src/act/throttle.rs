@@ -324,7 +324,8 @@ impl Gate {
 
     /// The reason to wait if the source may have followers that the monitor does not know.
     fn source_problem(&self, leader: &str, state: &PollState) -> Result<Option<String>, WaitError> {
-        let describe = |problem: &str| format!("source of {leader}: {problem}");
+        let server = state.server(leader);
+        let describe = |problem: &str| format!("source of {server}: {problem}");
         // A failed poll is the error of each known follower. An excluded follower does not count.
         let unassigned = state.error.as_ref().filter(|_| state.followers.is_empty());
         let of_followers = state.followers.iter().filter_map(|(name, reading)| {

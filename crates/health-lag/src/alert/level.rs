@@ -5,12 +5,13 @@ use std::time::Duration;
 use health_core::integration::to_f64;
 use serde::Serialize;
 
+use crate::alert::stops::{Excuse, Stops};
 use crate::measure::sample::{Evidence, Lag};
 use crate::policy::LagPolicy;
 
 /// After this many sampling intervals without progress a follower is stalled, and without a sample
 /// it has no data.
-pub(crate) const MISSED_INTERVALS: u32 = 3;
+const MISSED_INTERVALS: u32 = 3;
 /// A follower that reports its position from time to time is stalled after this many missed reports.
 const MISSED_REPORTS: u32 = 2;
 /// By default a follower without progress is stuck after this time, and stalled only at its critical limit.
@@ -21,6 +22,13 @@ const UNKNOWN_INTERVAL: Duration = Duration::from_secs(10);
 const HYSTERESIS: f64 = 0.1;
 /// A reset is over after this many samples.
 const RESET_SAMPLES: u8 = 3;
+
+/// How long a follower may be silent, missing or stopped, if samples come every `interval`.
+pub(crate) fn tolerance(interval: Duration, policy: &LagPolicy) -> Duration {
+    policy
+        .silence
+        .max(interval.saturating_mul(MISSED_INTERVALS))
+}
 
 /// The severity of a follower's lag or backlog. Levels are ordered, so `level >= Level::Warning` includes critical.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -69,7 +77,7 @@ impl Level {
 #[non_exhaustive]
 pub enum Condition {
     /// The follower is behind and has made no progress for [`stalled`](crate::LagOptions::stalled), 30 s by
-    /// default. A [stopped](crate::Sample::stopped()) follower is stalled at once.
+    /// default. A [stopped](crate::Sample::stopped()) follower is stalled at once, although its alert waits.
     Stalled,
     /// No sample has arrived for 10 s by default, or for 3 intervals if that is longer.
     NoData,
@@ -189,6 +197,9 @@ pub(crate) struct StateTracker {
     no_progress: Option<Duration>,
     /// Whether that has lasted too long for a caller to wait, even if it is no stall yet.
     pub(crate) is_stuck: bool,
+    /// Why the follower, although it is stalled, raises no alert yet.
+    pub(crate) excuse: Excuse,
+    stops: Stops,
     applied: u64,
     /// The number of samples since the last reset, up to [`RESET_SAMPLES`].
     samples: Option<u8>,
@@ -257,6 +268,11 @@ impl StateTracker {
             && interval.is_none_or(|interval| lasts(interval.saturating_mul(MISSED_INTERVALS)))
             && lasts(observation.report_interval.saturating_mul(MISSED_REPORTS));
         let is_stalled = self.is_stuck && lasts(policy.stalled.unwrap_or(policy.critical));
+        let tolerance = tolerance(interval.unwrap_or_default(), policy);
+        let excuse = self
+            .stops
+            .observe(observation.at, observation.is_stopped, tolerance);
+        self.excuse = if is_stalled { Excuse::None } else { excuse };
         let mut conditions = self.state.conditions;
         conditions.set(Condition::NoData, false);
         conditions.set(Condition::Stalled, is_stalled || observation.is_stopped);
@@ -288,8 +304,8 @@ impl StateTracker {
         policy: &LagPolicy,
     ) {
         let interval = interval.unwrap_or(UNKNOWN_INTERVAL);
-        let missed = interval.saturating_mul(MISSED_INTERVALS);
-        if now.saturating_sub(self.last_sample) >= policy.silence.max(missed) {
+        if now.saturating_sub(self.last_sample) >= tolerance(interval, policy) {
+            self.stops.lose_track();
             let mut state = self.state;
             state.conditions.set(Condition::NoData, true);
             self.set(state, now);

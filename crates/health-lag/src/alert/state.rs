@@ -36,6 +36,15 @@ impl AlertState {
         self.level
     }
 
+    pub(crate) fn is_critical(&self) -> bool {
+        matches!(self.phase, AlertPhase::Firing { .. }) && self.level == Level::Critical
+    }
+
+    /// Lets the alert fire again at once.
+    pub(crate) fn end_cooldown(&mut self) {
+        self.fired_at = None;
+    }
+
     /// Updates the alert at `now`, and returns the event to report. `condition` is its level, or `None` if it does
     /// not hold.
     pub(crate) fn update(

@@ -4,6 +4,7 @@ mod followers;
 mod headcount;
 
 use std::fmt;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,7 @@ use crate::clock;
 #[cfg(feature = "deserialize")]
 use crate::config::PollConfig;
 use crate::error::LagError;
+use crate::measure::leader_query::LeaderQuery;
 use crate::measure::source::{LagSource, PollState, Readings, SourceError};
 use crate::monitor::LagMonitor;
 use crate::monitor::shared::PolledSource;
@@ -28,6 +30,8 @@ use crate::node::logging::FailureLog;
 const MAX_DURATION: Duration = Duration::from_secs(24 * 3_600);
 /// The pause after failures grows to ten intervals, but not beyond this.
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// How often the alert for a failing source is updated between two polls.
+const TICK: Duration = Duration::from_secs(1);
 
 impl LagMonitor {
     /// Prepares to poll `source` for the followers of `leader`. Set options on the returned [`Poller`], and then
@@ -38,7 +42,8 @@ impl LagMonitor {
     /// the source [expects](LagSource::expected). The follower's [handles](crate::Follower) work again when it returns.
     /// Followers that share a name are monitored as one, with the lag of the slowest.
     ///
-    /// While polls fail, the followers have no data, and their status shows the reason.
+    /// While polls fail, the followers have no data, and their status shows the reason. If no follower is known, the
+    /// source raises that alert itself.
     ///
     /// Characters that are not allowed in a name become `_`. A source may have 10,000 followers. Further followers, and
     /// those whose name is taken, degrade the check.
@@ -174,7 +179,7 @@ impl Poller {
             .ok_or(LagError::Stopped)?;
         let registered = self.followers.register_expected();
         registered.inspect_err(|_| self.followers.unregister_all())?;
-        let (publish, state) = watch::channel(Arc::default());
+        let (publish, state) = watch::channel(Arc::new(self.followers.initial_state()));
         let source = PolledSource {
             leader: self.followers.leader().to_owned(),
             state: state.clone(),
@@ -202,10 +207,8 @@ impl Poller {
 
     async fn poll_forever(&mut self, publish: &watch::Sender<Arc<PollState>>) {
         let shared = Arc::clone(&self.followers.monitor.shared);
-        let mut state = PollState {
-            prefix: self.followers.prefix.clone(),
-            ..PollState::default()
-        };
+        let mut state = self.followers.initial_state();
+        let first_poll = shared.now();
         let mut log = FailureLog::default();
         let mut running = JoinSet::new();
         let mut failures = 0_u32;
@@ -213,7 +216,9 @@ impl Poller {
             self.requested.send_replace(self.interval);
             let begin = clock::instant();
             let started = Some(shared.now());
-            let result = poll(&mut running, &self.source, self.timeout).await;
+            let source = Arc::clone(&self.source);
+            let poll = poll(&mut running, source, self.timeout, state.single.as_deref());
+            let result = self.report_outage_during(poll, &state, first_poll).await;
             let end = clock::instant();
             state.polls += 1;
             let (interval, latency) = (self.interval, end - begin);
@@ -234,13 +239,33 @@ impl Poller {
                 }
             }
             self.followers.report_shortage(&mut state);
+            self.followers.report_outage(&state, first_poll);
             log.write(self.followers.leader(), &state, &shared.redaction, end);
             publish.send_replace(Arc::new(state.clone()));
             match failures {
                 0 => self.pause(begin, latency).await,
                 // A caller that waits for a sample need not wait a whole interval after a single failure.
                 1 => self.pause(end, Duration::ZERO).await,
-                _ => sleep_until((end + self.backoff(failures)).into()).await,
+                _ => {
+                    let backoff = sleep_until((end + self.backoff(failures)).into());
+                    self.report_outage_during(backoff, &state, first_poll).await;
+                }
+            }
+        }
+    }
+
+    /// Awaits `work`, and meanwhile updates the alert for a failing source, so that a backoff does not delay it.
+    async fn report_outage_during<F: Future>(
+        &mut self,
+        work: F,
+        state: &PollState,
+        first_poll: Duration,
+    ) -> F::Output {
+        let mut work = pin!(work);
+        loop {
+            match timeout(TICK, &mut work).await {
+                Ok(output) => return output,
+                Err(_) => self.followers.report_outage(state, first_poll),
             }
         }
     }
@@ -269,26 +294,31 @@ impl Poller {
 type PollResult = Result<Readings, SourceError>;
 
 /// Polls once, in a task of its own: a poll that blocks its thread is abandoned too. No poll begins
-/// before the previous one has ended.
+/// before the previous one has ended. `single` is the follower of a source for a single replica.
 async fn poll(
     running: &mut JoinSet<Result<PollResult, String>>,
-    source: &Arc<dyn LagSource>,
+    source: Arc<dyn LagSource>,
     limit: Duration,
+    single: Option<&str>,
 ) -> PollResult {
     if !running.is_empty() {
         let ended = timeout(limit, running.join_next()).await;
         ended.map_err(|_| SourceError::new("an earlier poll still blocks its thread"))?;
     }
-    let source = Arc::clone(source);
-    running.spawn(async move { catch_panic(|| source.poll()).await });
+    let leader_query = LeaderQuery::default();
+    let poll = async move { catch_panic(|| source.poll()).await };
+    running.spawn(leader_query.clone().track(poll));
     match timeout(limit, running.join_next()).await {
         Ok(Some(Ok(Ok(result)))) => result,
         Ok(Some(Ok(Err(panic)))) => Err(SourceError::new(format!("the poll panicked: {panic}"))),
         Ok(_) => Err(SourceError::new("the runtime cancelled the poll")),
         Err(_) => {
             running.abort_all();
-            let message = format!("the source did not respond within {limit:?}");
-            Err(SourceError::new(message))
+            let error = SourceError::new(format!("the source did not respond within {limit:?}"));
+            Err(match single {
+                Some(follower) if leader_query.is_running() => error.of_primary_of(follower),
+                _ => error,
+            })
         }
     }
 }

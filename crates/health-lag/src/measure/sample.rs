@@ -134,7 +134,8 @@ impl Sample {
     /// Sets whether the server reports that the follower has stopped receiving or applying the log. The default is
     /// false.
     ///
-    /// A stopped follower is [stalled](crate::Condition::Stalled) at once, even if it has nothing to apply.
+    /// A stopped follower is [stalled](crate::Condition::Stalled) at once, even if it has nothing to apply. Its
+    /// [alert](crate::AlertKind::Stalled) waits, and the check is only degraded meanwhile.
     pub fn stopped(mut self, is_stopped: bool) -> Self {
         self.stopped = is_stopped;
         self

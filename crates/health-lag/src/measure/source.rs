@@ -155,10 +155,25 @@ pub struct PollState {
     pub(crate) succeeded_at: Option<Duration>,
     /// The prefix of the followers' names in the monitor.
     pub(crate) prefix: String,
+    /// The monitor's name of the follower, if the source reads a single one.
+    pub(crate) single: Option<String>,
     /// The status of the check and its message, while followers are missing.
     pub(crate) shortage: Option<(Status, String)>,
     /// Whether the last successful poll was [inactive](Readings::inactive).
     pub(crate) is_inactive: bool,
+}
+
+impl PollState {
+    /// The follower that a problem of the source is about; `None` if it is about the leader.
+    pub(crate) fn follower(&self) -> Option<&str> {
+        let is_of_leader = self.error.as_ref().is_some_and(|error| error.is_of_leader);
+        self.single.as_deref().filter(|_| !is_of_leader)
+    }
+
+    /// The name of the server that a problem of the source is about.
+    pub(crate) fn server<'a>(&'a self, leader: &'a str) -> &'a str {
+        self.follower().unwrap_or(leader)
+    }
 }
 
 /// The result of a poll for one follower.
@@ -230,6 +245,7 @@ impl FollowerReading {
 pub struct SourceError {
     message: Cow<'static, str>,
     is_permanent: bool,
+    is_of_leader: bool,
     error: Option<Arc<dyn Error + Send + Sync>>,
 }
 
@@ -239,6 +255,7 @@ impl SourceError {
         Self {
             message: message.into(),
             is_permanent: false,
+            is_of_leader: false,
             error: None,
         }
     }
@@ -254,6 +271,19 @@ impl SourceError {
     /// Returns whether the error is [permanent](Self::permanent).
     pub fn is_permanent(&self) -> bool {
         self.is_permanent
+    }
+
+    /// Marks the leader as the server that has the problem. Use it in a source for a [single replica](Expected::Named),
+    /// whose errors the check and the log otherwise report under the name of that replica.
+    pub fn of_leader(mut self) -> Self {
+        self.is_of_leader = true;
+        self
+    }
+
+    /// Marks the leader, and names it in the message too, because the status of `follower` shows that message.
+    pub(crate) fn of_primary_of(mut self, follower: &str) -> Self {
+        self.message = format!("the primary of {follower}: {}", self.message).into();
+        self.of_leader()
     }
 
     /// Adds the underlying error, which only the log shows. Use it for a client's error, which may name users or hosts.

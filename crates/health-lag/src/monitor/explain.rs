@@ -110,7 +110,7 @@ impl FollowerStatus {
         if let Some((backlog, limit)) = self.backlog.zip(self.backlog_limit) {
             words.push(format!("backlog {backlog}, limit {limit}"));
         }
-        if self.is_lost() {
+        if self.is_stale() {
             let last = words.join(", ");
             return format!("no sample for {silence}{because}; last known: {last}");
         }
@@ -128,7 +128,7 @@ impl FollowerStatus {
 
     /// The lag as the predicate of a sentence: `is 6.6 s behind`.
     fn distance(&self) -> String {
-        match self.lag.filter(|_| !self.is_lost()) {
+        match self.lag.filter(|_| !self.is_stale()) {
             None | Some(Lag::AtLeast(Duration::ZERO)) => "has an unknown lag".to_owned(),
             _ if self.has_caught_up() => "has caught up".to_owned(),
             Some(Lag::Exact(lag)) => format!("is {} behind", DisplayDuration(lag)),
@@ -218,17 +218,26 @@ fn over_limit(level: Level, status: &FollowerStatus, policy: &LagPolicy) -> Stri
     }
 }
 
+/// Whether an alert ends only because the follower now has a worse problem.
+pub(crate) fn is_superseded(kind: AlertKind, status: &FollowerStatus) -> bool {
+    let has = |condition| status.conditions.contains(condition);
+    let is_worse =
+        status.level == Level::Critical || has(Condition::NoData) || has(Condition::FollowerAhead);
+    kind == AlertKind::PredictedBreach && is_worse
+}
+
 /// The message of an alert whose condition is over.
 pub(crate) fn resolved(kind: AlertKind, status: &FollowerStatus) -> String {
-    let is_critical = status.level == Level::Critical;
     let change = match kind {
-        AlertKind::Lag if status.has_caught_up() && !status.is_lost() => "",
+        AlertKind::Lag if status.has_caught_up() && !status.is_stale() => "",
         AlertKind::Lag if status.is_proven() => "is within its limits again, and ",
         AlertKind::Lag => "no longer shows a high lag, and ",
         AlertKind::Stalled => "is no longer stalled, and ",
         AlertKind::NoData | AlertKind::TooFewFollowers => "has samples again, and ",
         AlertKind::FollowerAhead => "is no longer ahead of its leader, and ",
-        AlertKind::PredictedBreach if is_critical => "has become critical, and ",
+        AlertKind::PredictedBreach if is_superseded(kind, status) => {
+            "is no better: a critical alert has replaced the prediction, and it "
+        }
         AlertKind::PredictedBreach => "is no longer predicted to become critical, and ",
     };
     format!("{} {change}{}", status.follower, status.distance())
@@ -283,6 +292,7 @@ mod tests {
             samples: u64::from(lag.is_some()),
             predicted: None,
             is_stuck: false,
+            excuse: crate::alert::stops::Excuse::None,
             history: History::default(),
             at: Duration::ZERO,
             retention: Duration::ZERO,

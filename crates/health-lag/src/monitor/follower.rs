@@ -149,6 +149,13 @@ impl Follower {
         }
     }
 
+    pub(crate) fn has_critical_alert(&self) -> bool {
+        let state = lock(&self.entry.state);
+        state
+            .as_ref()
+            .is_some_and(|state| state.tracker.has_critical_alert())
+    }
+
     pub(crate) fn is_registered(&self) -> bool {
         lock(&self.entry.state).is_some()
     }

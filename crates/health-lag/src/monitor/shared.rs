@@ -156,9 +156,12 @@ impl Shared {
                 follower: Arc::clone(&entry.name),
                 kind,
                 event,
+                is_recovery: event == AlertEvent::Resolved
+                    && !changes.has_left
+                    && !explain::is_superseded(kind, &status),
                 level,
-                lag: status.lag_duration().filter(|_| !status.is_lost()),
-                backlog: status.backlog.filter(|_| !status.is_lost()),
+                lag: status.lag_duration().filter(|_| !status.is_stale()),
+                backlog: status.backlog.filter(|_| !status.is_stale()),
                 at: clock::wall(),
                 message,
             });

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::alert::level::{Condition, Conditions, Level};
+use crate::alert::stops::Excuse;
 use crate::convert::{optional_seconds, seconds};
 use crate::measure::sample::{Evidence, Lag};
 use crate::monitor::tracker::FollowerTracker;
@@ -32,7 +33,7 @@ pub struct FollowerStatus {
     #[serde(serialize_with = "seconds", rename = "lasted_seconds")]
     pub lasted: Duration,
     /// The lag at the last sample; `None` before the first sample, and while the follower is ahead of
-    /// its leader.
+    /// its leader. It is kept while it is [stale](Self::is_stale), like the prediction.
     pub lag: Option<Lag>,
     /// The proven upper bound of the lag now, which includes the age of the last sample; `None` if there is no proof.
     /// [`followers_within`](crate::LagMonitor::followers_within) and the throttle compare it with their limit.
@@ -97,6 +98,8 @@ pub struct FollowerStatus {
     #[serde(skip)]
     pub(crate) is_stuck: bool,
     #[serde(skip)]
+    pub(crate) excuse: Excuse,
+    #[serde(skip)]
     pub(crate) history: History,
     /// When the status was taken, and how far back its history reaches.
     #[serde(skip)]
@@ -148,6 +151,7 @@ impl FollowerStatus {
             catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
             samples: tracker.samples,
             is_stuck: tracker.state.is_stuck,
+            excuse: tracker.state.excuse,
             history: tracker.history.clone(),
             at: now,
             retention: policy.retention,
@@ -178,12 +182,13 @@ impl FollowerStatus {
     /// route reads, use [`lag_at_most`](Self::lag_at_most), which also counts the age of that sample.
     pub fn is_proven(&self) -> bool {
         matches!(self.lag, Some(Lag::Exact(_) | Lag::Estimated(_)))
-            && !self.is_lost()
+            && !self.is_stale()
             && !self.stopped
     }
 
-    /// Whether the last sample is out of date.
-    pub(crate) fn is_lost(&self) -> bool {
+    /// Returns whether the last sample is out of date, because the source has failed since or samples are missing. The
+    /// lag and the prediction are then the last known ones. Use it to mark them in a report.
+    pub fn is_stale(&self) -> bool {
         self.conditions.contains(Condition::NoData) || self.source_error.is_some()
     }
 

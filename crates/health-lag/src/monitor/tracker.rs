@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::alert::level::{Condition, FollowerState, Level, Observation, StateTracker};
 use crate::alert::state::AlertState;
+use crate::alert::stops::Excuse;
 use crate::alert::{AlertEvent, AlertKind};
 use crate::measure::position::{Leader, MeasuredLag, PreviousSample, Started};
 use crate::measure::rates::{RateMeter, Rates};
@@ -322,7 +323,7 @@ impl FollowerTracker {
         let mut alerts = [None; AlertKind::ALL.len()];
         let states = AlertKind::ALL.iter().zip(&mut self.alerts);
         for ((&kind, state), report) in states.zip(&mut alerts) {
-            let condition = condition(kind, to, self.breach.is_predicted());
+            let condition = condition(kind, &self.state, self.breach.is_predicted());
             let event = state.update(kind, condition, now, last_sample, policy.cooldown);
             *report = event.map(|event| (event, state.level()));
         }
@@ -331,6 +332,10 @@ impl FollowerTracker {
             has_left: false,
             alerts,
         }
+    }
+
+    pub(crate) fn has_critical_alert(&self) -> bool {
+        self.alerts.iter().any(AlertState::is_critical)
     }
 
     /// Ends all alerts, because the follower leaves the monitor.
@@ -374,11 +379,14 @@ impl FollowerTracker {
 }
 
 /// The level of the alert of this kind; `None` if its condition does not hold.
-fn condition(kind: AlertKind, state: FollowerState, is_breach_predicted: bool) -> Option<Level> {
+fn condition(kind: AlertKind, tracker: &StateTracker, is_breach_predicted: bool) -> Option<Level> {
+    let state = tracker.state();
     let has = |condition| state.conditions.contains(condition);
     let level = match kind {
         AlertKind::Lag => state.level,
-        AlertKind::Stalled if has(Condition::Stalled) => Level::Critical,
+        AlertKind::Stalled if has(Condition::Stalled) && tracker.excuse == Excuse::None => {
+            Level::Critical
+        }
         AlertKind::NoData if has(Condition::NoData) => Level::Critical,
         AlertKind::FollowerAhead if has(Condition::FollowerAhead) => Level::Critical,
         AlertKind::PredictedBreach if is_breach_predicted && !has(Condition::NoData) => {

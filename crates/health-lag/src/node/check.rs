@@ -9,6 +9,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::alert::level::{Condition, Level};
+use crate::alert::stops::Excuse;
 use crate::measure::sample::Evidence;
 use crate::measure::source::PollState;
 use crate::monitor::LagMonitor;
@@ -40,17 +41,18 @@ async fn run(monitor: LagMonitor) -> Outcome {
 
 /// A source that is not healthy.
 pub(crate) struct FailingSource {
-    pub(crate) leader: String,
+    /// The name of the server that has the problem.
+    pub(crate) server: String,
     pub(crate) status: Status,
     pub(crate) message: String,
 }
 
 pub(crate) fn failing_sources(monitor: &LagMonitor, now: Duration) -> Vec<FailingSource> {
     let failing = monitor.sources().into_iter().filter_map(|source| {
-        let (status, message) =
-            source_problem(&source.state.borrow(), now, monitor.shared.policy.silence)?;
+        let state = source.state.borrow();
+        let (status, message) = source_problem(&state, now, monitor.shared.policy.silence)?;
         Some(FailingSource {
-            leader: source.leader,
+            server: state.server(&source.leader).to_owned(),
             status,
             message,
         })
@@ -81,12 +83,12 @@ pub(crate) fn worst_first(mut statuses: Vec<FollowerStatus>) -> Vec<FollowerStat
 /// What the status of a follower means for the health of the node.
 pub(crate) fn health_status(status: &FollowerStatus) -> Status {
     let has = |condition| status.conditions.contains(condition);
-    let is_broken =
-        has(Condition::Stalled) || has(Condition::NoData) || has(Condition::FollowerAhead);
+    let is_stalled = has(Condition::Stalled) && status.excuse != Excuse::Brief;
+    let is_broken = is_stalled || has(Condition::NoData) || has(Condition::FollowerAhead);
     if status.lag.is_none() || status.level == Level::Critical || is_broken {
         return Status::Unhealthy;
     }
-    let unknown = status.evidence == Some(Evidence::Incomplete) || status.is_lost();
+    let unknown = status.evidence == Some(Evidence::Incomplete) || status.is_stale();
     if status.level == Level::Warning || unknown || !status.conditions.is_empty() {
         return Status::Degraded;
     }
@@ -101,7 +103,7 @@ fn outcome(sources: &[FailingSource], followers: &[FollowerStatus]) -> Outcome {
         // A failing source is the reason why its followers have no data.
         (Some(source), _) if Some(source.status) >= follower.map(health_status) => (
             source.status,
-            format!("{}: {}", source.leader, source.message),
+            format!("{}: {}", source.server, source.message),
         ),
         (_, Some(follower)) => (health_status(follower), follower.to_string()),
         (_, None) => (Status::Healthy, "no followers".to_owned()),
@@ -230,7 +232,7 @@ mod tests {
             (Status::Unhealthy, "db1: refused"),
         ] {
             let source = FailingSource {
-                leader: "db1".into(),
+                server: "db1".into(),
                 status,
                 message: "refused".into(),
             };

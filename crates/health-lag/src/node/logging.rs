@@ -98,18 +98,33 @@ impl FailureLog {
         if failure == self.failure.as_deref() || is_recent {
             return;
         }
+        let follower = state.follower();
+        let leader = follower
+            .is_none()
+            .then_some(tracing::field::display(leader));
+        let follower = follower.map(tracing::field::display);
         if let Some(failure) = &state.error {
             let private = failure.error().map(ToString::to_string);
             let error = private.map(|text| redaction.line(&text));
             let error = error.filter(|text| !failure.message().contains(text));
-            // A source that has worked may recover. If it does not, its followers raise critical alerts.
+            // A source that has worked may recover. If it does not, a critical alert follows.
             if failure.is_permanent() || state.succeeded_at.is_none() {
-                tracing::error!(%leader, error, "cannot measure the replication lag: {failure}");
+                tracing::error!(
+                    leader,
+                    follower,
+                    error,
+                    "cannot measure the replication lag: {failure}"
+                );
             } else {
-                tracing::warn!(%leader, error, "cannot measure the replication lag: {failure}");
+                tracing::warn!(
+                    leader,
+                    follower,
+                    error,
+                    "cannot measure the replication lag: {failure}"
+                );
             }
         } else {
-            tracing::info!(%leader, "measuring the replication lag again");
+            tracing::info!(leader, follower, "measuring the replication lag again");
         }
         self.failure = failure.map(str::to_owned);
         self.at = Some(now);

@@ -17,7 +17,7 @@ const STEPS: u32 = 20;
 /// A row for each failing source, and then for each follower, the worst first.
 pub(crate) fn section(monitor: &LagMonitor, now: Duration) -> Section {
     let sources = failing_sources(monitor, now).into_iter().map(|source| {
-        Row::new(format!("source {}", source.leader))
+        Row::new(format!("source {}", source.server))
             .status(CheckStatus::from(Some(source.status)))
             .message(source.message)
     });

@@ -22,6 +22,7 @@ mod leaks;
 mod limits;
 mod memory;
 mod metrics;
+mod paging;
 mod polling;
 mod prediction;
 mod recording;

@@ -7,7 +7,9 @@ use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server;
 use health_core::integration::lock;
-use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
+use health_lag::{
+    Expected, FollowerReading, LagSource, Readings, Sample, SourceError, query_leader,
+};
 
 use super::heartbeat_age::HeartbeatAge;
 use super::heartbeat_table::{HeartbeatTable, NOT_REPLICATED};
@@ -130,14 +132,14 @@ impl MysqlHeartbeat {
         previous: Option<Seen>,
     ) -> Result<(Seen, u64), SourceError> {
         let started = server::now();
-        let written = self.table.read(&self.primary, primary.id).await?;
+        let read = self.table.read(&self.primary, primary.id);
+        let written = query_leader(&self.name, read).await?;
         lock(&self.age).observe(primary.id, written.unwrap_or(0), started);
         let newest = if !self.writes {
             written.ok_or_else(|| SourceError::new("the primary has no heartbeat"))?
         } else if primary.is_writable {
-            self.table
-                .write_next(&self.primary, primary.id, written)
-                .await?
+            let write = self.table.write_next(&self.primary, primary.id, written);
+            query_leader(&self.name, write).await?
         } else {
             return Err(SourceError::new(
                 "the primary is read-only, and no heartbeat is written",
@@ -193,7 +195,7 @@ impl LagSource for MysqlHeartbeat {
         // A poll that fails or is cancelled leaves a gap in the heartbeats.
         let previous = lock(&self.seen).take();
         let replica = Server::query(&self.replica).await?;
-        let primary = Server::query_primary(&self.primary).await?;
+        let primary = query_leader(&self.name, Server::query_primary(&self.primary)).await?;
         if replica.has_become(&primary) {
             return Ok(Readings::inactive());
         }
@@ -209,10 +211,11 @@ impl LagSource for MysqlHeartbeat {
             ));
         }
         if !self.is_multi_primary && primary.upstream(&replica).is_some() {
-            return Err(SourceError::new("the primary is itself a replica"));
+            return Err(SourceError::new("the primary is itself a replica").of_leader());
         }
         let applied = self.table.read(&self.replica, primary.id).await?;
-        let (seen, newest) = self.beat(&primary, previous).await?;
+        let beat = self.beat(&primary, previous).await;
+        let (seen, newest) = beat.map_err(SourceError::of_leader)?;
         // In a cascade any channel may carry the heartbeat. A node of a cluster has no channel.
         let channel = replica
             .channels

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_core::integration::lock;
-use health_lag::{Expected, LagSource, Readings, Sample, SourceError};
+use health_lag::{Expected, LagSource, Readings, Sample, SourceError, query_leader};
 
 use super::heartbeat_table::HeartbeatTable;
 use super::progress::Progress;
@@ -133,10 +133,11 @@ impl MysqlReplica {
     ) -> Result<Sample, SourceError> {
         replica.check_is_not(primary)?;
         if !primary.has_binlog {
-            return Err(SourceError::new("the primary writes no binary log").permanent(true));
+            let error = SourceError::new("the primary writes no binary log");
+            return Err(error.of_leader().permanent(true));
         }
         let applied = Gtids::query(&self.replica, &replica.version).await?;
-        let written = Gtids::query(source, &primary.version).await?;
+        let written = query_leader(&self.name, Gtids::query(source, &primary.version)).await?;
         let Some((applied, written)) = applied.zip(written) else {
             check_follows(channel, primary)?;
             return Ok(sample_without_positions(channel));
@@ -174,7 +175,7 @@ impl LagSource for MysqlReplica {
         let replica = Server::query(&self.replica).await?;
         if replica.is_primary()
             && let Some(source) = &self.primary
-            && let Ok(primary) = Server::query_primary(source).await
+            && let Ok(primary) = query_leader(&self.name, Server::query_primary(source)).await
             && replica.has_become(&primary)
         {
             return Ok(Readings::inactive());
@@ -182,10 +183,10 @@ impl LagSource for MysqlReplica {
         let channel = replica.channel(self.channel.as_deref())?;
         let (mut sample, upstream) = match &self.primary {
             Some(source) => {
-                let mut primary = Server::query(source).await?;
+                let mut primary = query_leader(&self.name, Server::query(source)).await?;
                 if !primary.is_writable && primary.id != channel.primary_id {
                     // The connection may lead to a former primary.
-                    primary = Server::query_primary(source).await?;
+                    primary = query_leader(&self.name, Server::query_primary(source)).await?;
                 }
                 let sample = self
                     .sample_with_primary(&replica, channel, &primary, source)

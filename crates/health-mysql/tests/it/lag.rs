@@ -3,7 +3,7 @@
 use health_lag::LagSource;
 use health_mysql::ConnectionSource;
 use health_mysql::lag::{MysqlHeartbeat, MysqlReplica};
-use health_testkit::lag::{HANGS, Polled, Routed};
+use health_testkit::lag::{HANGS, Pager, Polled, Routed};
 use health_testkit::mysql::{address, admin, end, start, start_replica};
 use health_testkit::server::{PASSWORD, Server};
 use mysql_async::Conn;
@@ -314,4 +314,34 @@ async fn a_heartbeat_of_another_writer() {
     source().unknown("the heartbeat is not a timestamp").await;
     end(replica);
     end(primary);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_short_stop_does_not_ring_and_a_message_names_the_server_that_is_down() {
+    let mut primary = start().await;
+    let mut replica = start_replica(&primary).await;
+    let mut on_replica = admin(replica.port).await;
+    load(&mut admin(primary.port).await, 1).await;
+    let mut pager = Pager::start(MysqlReplica::new("r", root(&replica)).primary(root(&primary)));
+    pager.check_says("healthy").await;
+    run(&mut on_replica, "STOP SLAVE").await;
+    pager.check_says("degraded: r: stopped").await;
+    run(&mut on_replica, "START SLAVE").await;
+    pager.check_says("healthy").await;
+    pager.assert_quiet();
+
+    run(&mut on_replica, "STOP SLAVE").await;
+    pager.receives(&["r stalled firing"]).await;
+    pager.check_says("unhealthy: r: stopped").await;
+
+    let by_heartbeat = Pager::start(heartbeat(&replica, &primary));
+    primary.kill();
+    for pager in [&pager, &by_heartbeat] {
+        let words = "unhealthy: db1: the primary of r: mysql";
+        pager.check_says(words).await;
+    }
+    replica.kill();
+    for pager in [&pager, &by_heartbeat] {
+        pager.check_says("unhealthy: r: mysql").await;
+    }
 }

@@ -8,13 +8,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidSettings;
-use health_checks::server;
-use health_lag::{Expected, FollowerReading, LagSource, Readings, SourceError};
+use health_lag::{Expected, FollowerReading, LagSource, Readings, SourceError, query_leader};
 use tokio::time::sleep;
 
 use self::state::StandbyState;
-use super::{TIMEOUT, error_of, leader, query, text, unexpected_answer};
-use crate::NAME;
+use super::{leader, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// Adds the identity of the database system to the position of a primary. The start time, in microseconds,
@@ -38,8 +36,8 @@ const APPLY_TIME: Duration = Duration::from_millis(250);
 /// A standby is not healthy while replay is paused, while it is not connected (even if it restores from an archive), or
 /// after a minute without a message from its primary. A remark says why replay waits. Its detail is `paused`.
 ///
-/// A standby counts as promoted, and is no longer monitored, only while the source's primary is that very server. So
-/// use an address for the primary that follows a failover, such as a list of all hosts.
+/// A server that is a primary is accepted, and not monitored, only while the source's primary is that very server. So
+/// you can list every server as a standby, if the address of the primary follows a failover, as a list of all hosts does.
 ///
 /// To route reads, use the address that the service reads from. It must name one server: behind a load balancer the
 /// source and a read may reach different standbys.
@@ -111,8 +109,8 @@ impl PostgresStandby {
         let [replay, receiver, identity] = rows.as_slice() else {
             return Err(unexpected_answer());
         };
-        if let Ok((_, timeline)) = leader(identity) {
-            if timeline > 1 && self.is_own_primary(identity).await? {
+        if leader(identity).is_ok() {
+            if self.is_own_primary(identity).await? {
                 return Ok(Readings::inactive());
             }
             let error = SourceError::new("postgres is a primary where a standby is expected");
@@ -144,10 +142,12 @@ impl PostgresStandby {
         let Some(primary) = &self.primary else {
             return Ok(None);
         };
-        let name = format!("the primary of {}: {NAME}", self.name);
-        let answer = primary.query(IDENTITY_SQL, Target::Primary, server::now() + TIMEOUT);
-        let rows = answer.await.map_err(|error| error_of(&name, error))?.rows;
-        let row = rows.into_iter().next().ok_or_else(unexpected_answer)?;
+        let row = query_leader(&self.name, async {
+            let rows = query(primary, IDENTITY_SQL, Target::Primary).await?;
+            let row = rows.into_iter().next().ok_or_else(unexpected_answer)?;
+            leader(&row).map(|_| row)
+        })
+        .await?;
         if text(&row, 2)? != text(identity, 2)? {
             return Err(
                 SourceError::new("the standby is not a copy of this primary").permanent(true),

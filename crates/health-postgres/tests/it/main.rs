@@ -11,6 +11,7 @@
 )]
 
 mod acting;
+mod alerts;
 mod check;
 mod conformance;
 mod connection;

@@ -401,7 +401,7 @@ async fn a_standby_counts_as_promoted_only_if_it_is_the_primary_of_its_source() 
         node.reports(Healthy, "caught up").await;
     }
     Node::start(pair(&primary, &primary))
-        .reports(Unhealthy, FAULT)
+        .reports(Healthy, "no followers")
         .await;
 
     // Both servers take writes.

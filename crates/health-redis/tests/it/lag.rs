@@ -1,8 +1,8 @@
 //! Replication lag of a primary and its replica: loaded, suspended, cut off, killed, failed over.
 
-use health_lag::{LagSource, Position};
+use health_lag::{LagSource, Position, Sample};
 use health_redis::lag::{RedisPrimary, RedisReplica, write_position};
-use health_testkit::lag::{HANGS, MISSING, Polled, Routed};
+use health_testkit::lag::{HANGS, MISSING, Pager, Polled, Routed};
 use health_testkit::server::Server;
 use redis::Client;
 use redis::aio::MultiplexedConnection;
@@ -204,4 +204,42 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
     middle.resume();
     let sample = source.caught_up().await;
     assert_eq!(Position::new(sample.applied, sample.epoch), written);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_outage_rings_until_it_is_over_and_a_message_names_the_server_that_is_down() {
+    let mut primary = start(&[]);
+    let mut replica = start_replica(&primary);
+    let mut on_primary = connection(&primary).await;
+    // A replica acknowledges the offset 0 until the first write after its synchronization.
+    let polled = by_primary(&primary, &replica);
+    polled.caught_up().await;
+    load(&mut on_primary, 1_000).await;
+    let has_acknowledged = |sample: &Sample| sample.applied > 1_000;
+    polled.sample("the first write", has_acknowledged).await;
+    let source = RedisReplica::new("r", client(&replica)).primary(client(&primary));
+    let mut by_both = Pager::start(source);
+    let mut by_primary = Pager::start(RedisPrimary::new(client(&primary), 1));
+    by_primary.check_says("healthy").await;
+    by_both.check_says("healthy").await;
+
+    replica.suspend();
+    load(&mut on_primary, 1_000).await;
+    let name = format!("127.0.0.1:{}", replica.port);
+    let stalled = format!("{name} stalled firing");
+    by_primary.receives(&[&stalled]).await;
+    by_both.receives(&["r no_data firing"]).await;
+    replica.kill();
+    let ended = format!("{name} stalled resolved");
+    by_primary
+        .receives(&["db1 too_few_followers firing", &ended])
+        .await;
+    by_both.check_says("unhealthy: r: redis").await;
+
+    primary.kill();
+    replica.restart();
+    by_both
+        .check_says("unhealthy: db1: the primary of r: redis")
+        .await;
+    by_both.assert_quiet();
 }

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use health_core::integration::lock;
 
 use super::headcount::Headcount;
-use crate::alert::level::{Level, MISSED_INTERVALS};
+use crate::alert::level::{Level, tolerance};
 use crate::alert::state::AlertState;
 use crate::alert::{Alert, AlertEvent, AlertKind};
 use crate::clock;
@@ -16,6 +17,7 @@ use crate::measure::position::{Leader, PreviousSample, Started};
 use crate::measure::sample::Sample;
 use crate::measure::source::{Expected, FollowerReading, PollState, Readings, SourceError};
 use crate::monitor::LagMonitor;
+use crate::monitor::explain::DisplayDuration;
 use crate::monitor::follower::Follower;
 use crate::monitor::tracker::PollTiming;
 use crate::name::valid_name;
@@ -23,7 +25,6 @@ use crate::node::logging::unmonitored;
 
 /// The maximum number of followers of one source.
 const MAX_FOLLOWERS: usize = 10_000;
-const ALERT: AlertKind = AlertKind::TooFewFollowers;
 
 type ByName = BTreeMap<String, Vec<FollowerReading>>;
 
@@ -35,7 +36,11 @@ pub(super) struct PolledFollowers {
     pub(super) headcount: Headcount,
     pub(super) timing: PollTiming,
     leader: String,
-    alert: AlertState,
+    shortage_alert: AlertState,
+    /// The alert for a failing source, while no follower is known that could raise one.
+    outage_alert: AlertState,
+    /// The server that this alert has named.
+    failed_server: String,
     /// The followers that the user expects by name.
     expected: BTreeSet<String>,
     /// The follower of a source for a single replica.
@@ -56,7 +61,8 @@ struct PolledFollower {
 impl PolledFollowers {
     pub(super) fn new(monitor: LagMonitor, leader: &str, expected: Expected) -> Self {
         let redaction = &monitor.shared.redaction;
-        let (mut headcount, mut single) = (Headcount::default(), None);
+        let mut headcount = Headcount::default();
+        let mut single = None;
         match expected {
             Expected::AtLeast(count) => headcount.required = count,
             Expected::Named(name) => single = Some(redaction.line(&name)),
@@ -66,7 +72,9 @@ impl PolledFollowers {
             monitor,
             prefix: String::new(),
             headcount,
-            alert: AlertState::default(),
+            shortage_alert: AlertState::default(),
+            outage_alert: AlertState::default(),
+            failed_server: String::new(),
             timing: PollTiming::default(),
             expected: BTreeSet::new(),
             single,
@@ -78,6 +86,20 @@ impl PolledFollowers {
 
     pub(super) fn leader(&self) -> &str {
         &self.leader
+    }
+
+    /// The state before the first poll.
+    pub(super) fn initial_state(&self) -> PollState {
+        PollState {
+            prefix: self.prefix.clone(),
+            single: self.single.as_ref().map(|name| self.monitored_name(name)),
+            ..PollState::default()
+        }
+    }
+
+    /// The monitor's name of the follower that the source calls `name`.
+    fn monitored_name(&self, name: &str) -> String {
+        valid_name(&format!("{}{name}", self.prefix))
     }
 
     pub(super) fn expect(&mut self, name: &str) {
@@ -111,7 +133,7 @@ impl PolledFollowers {
 
     /// Registers a follower, or reuses a registered one of the same name and leader.
     fn register(&self, name: &str) -> Result<Follower, LagError> {
-        let name = valid_name(&format!("{}{name}", self.prefix));
+        let name = self.monitored_name(name);
         let registered = self.monitor.follower(&name);
         let is_taken = |known: &PolledFollower| known.follower.name() == name;
         match registered.filter(|follower| follower.leader() == Some(&self.leader)) {
@@ -126,13 +148,24 @@ impl PolledFollowers {
         for known in self.known.values() {
             known.follower.unregister();
         }
-        if let Some(event) = self.alert.end() {
-            self.report_alert(event);
+        if self.shortage_alert.end().is_some() {
+            self.push_ended(&self.leader, AlertKind::TooFewFollowers);
+        }
+        if self.outage_alert.end().is_some() {
+            self.push_ended(&self.failed_server, AlertKind::NoData);
         }
     }
 
     /// Pushes the result of a poll, and records it in `state`.
     pub(super) fn update(&mut self, readings: Readings, state: &mut PollState) {
+        if readings.is_inactive
+            && !state.is_inactive
+            && let Some(follower) = &state.single
+        {
+            // A replica's address that leads to the primary by mistake looks the same.
+            let leader = &self.leader;
+            tracing::info!(%leader, follower, "not monitoring a follower, because it is the primary");
+        }
         state.is_inactive = readings.is_inactive;
         let listed = readings.followers.len();
         let mut named = ByName::new();
@@ -145,7 +178,6 @@ impl PolledFollowers {
         for name in self.expected.iter().chain(single) {
             named.entry(name.clone()).or_default();
         }
-        self.remove_unlisted(&named);
 
         let excused = if readings.is_inactive {
             self.headcount.required
@@ -154,6 +186,15 @@ impl PolledFollowers {
             let absent = named.values().filter(|readings| readings.is_empty());
             absent.count()
         };
+        let has_critical_departure = self.record_departures(&named);
+        self.headcount.count(listed, excused, self.monitor.now());
+        if has_critical_departure && self.headcount.end_tolerance() {
+            // The fault has become worse, so this alert fires before those of the follower end.
+            self.shortage_alert.end_cooldown();
+            self.report_shortage(state);
+        }
+        self.remove_unlisted(&named);
+
         let count = named.len();
         let pushed = named.into_iter().filter_map(|(name, readings)| {
             let reading = self.push(&name, readings)?;
@@ -164,21 +205,29 @@ impl PolledFollowers {
         if refused > mem::replace(&mut state.unmonitored, refused) {
             tracing::warn!(leader = %self.leader, "{}", unmonitored(refused));
         }
-        self.headcount.count(listed, excused, self.monitor.now());
         if let Some((position, epoch)) = readings.leader {
             (state.leader_position, state.epoch) = (Some(position), Some(epoch));
             self.push_leader(position, epoch);
         }
     }
 
-    /// Logs the connections that have ended, and removes the followers that are not in `named` from the monitor.
-    fn remove_unlisted(&mut self, named: &ByName) {
-        self.known.retain(|name, known| {
-            let (leader, follower) = (&self.leader, &known.follower);
+    /// Logs the connections that have ended. Returns whether the follower of one has a critical alert.
+    fn record_departures(&mut self, named: &ByName) -> bool {
+        let mut is_critical = false;
+        for (name, known) in &self.known {
             if named.get(name).map_or(0, Vec::len) < known.connections {
-                tracing::info!(%leader, follower = follower.name(), "a follower has left");
-                self.headcount.leave(follower.name());
+                let follower = known.follower.name();
+                tracing::info!(leader = %self.leader, follower, "a follower has left");
+                self.headcount.leave(follower);
+                is_critical |= known.follower.has_critical_alert();
             }
+        }
+        is_critical
+    }
+
+    /// Removes the followers that are not in `named` from the monitor.
+    fn remove_unlisted(&mut self, named: &ByName) {
+        self.known.retain(|name, PolledFollower { follower, .. }| {
             if !named.contains_key(name) {
                 follower.unregister();
             }
@@ -225,37 +274,89 @@ impl PolledFollowers {
     /// Records in `state` whether followers are missing, and updates the alert. They may be missing for as long as a
     /// follower may be without samples.
     pub(super) fn report_shortage(&mut self, state: &mut PollState) {
-        let (now, policy) = (self.monitor.now(), &self.monitor.shared.policy);
-        let tolerance = policy.silence.max(self.timing.interval * MISSED_INTERVALS);
+        const KIND: AlertKind = AlertKind::TooFewFollowers;
+        let now = self.monitor.now();
+        let policy = &self.monitor.shared.policy;
+        let tolerance = tolerance(self.timing.interval, policy);
         state.missing = self.headcount.missing();
         state.shortage = self.headcount.shortage(now, tolerance);
         let level = self.headcount.alert_level(now, tolerance);
-        if let Some(event) = self.alert.update(ALERT, level, now, now, policy.cooldown) {
-            self.report_alert(event);
+        let alert = &mut self.shortage_alert;
+        let leader = &self.leader;
+        match alert.update(KIND, level, now, now, policy.cooldown) {
+            Some(AlertEvent::Firing) => {
+                let problem = format!("has {}", self.headcount.message());
+                self.push_alert(source_alert(leader, KIND, &problem));
+            }
+            Some(AlertEvent::Resolved) if self.headcount.is_met() => {
+                self.push_recovery(leader, KIND, "has enough followers again");
+            }
+            Some(AlertEvent::Resolved) => {
+                let change = "no longer raises an alert for missing followers";
+                self.push_resolved(source_alert(leader, KIND, change));
+            }
+            None => {}
         }
     }
 
-    fn report_alert(&self, event: AlertEvent) {
-        let (leader, count) = (&self.leader, &self.headcount);
-        let message = match event {
-            AlertEvent::Firing => format!("{leader} has {}", count.message()),
-            AlertEvent::Resolved if count.is_met() => {
-                format!("{leader} has enough followers again")
+    /// Updates the alert for a source that has failed since its last success, or else since `first_poll`.
+    pub(super) fn report_outage(&mut self, state: &PollState, first_poll: Duration) {
+        const KIND: AlertKind = AlertKind::NoData;
+        let now = self.monitor.now();
+        let policy = &self.monitor.shared.policy;
+        let silence = now.saturating_sub(state.succeeded_at.unwrap_or(first_poll));
+        let is_due = self.known.is_empty() && silence >= tolerance(self.timing.interval, policy);
+        let error = state.error.as_ref().filter(|_| is_due);
+        let level = error.map(|_| Level::Critical);
+        let alert = &mut self.outage_alert;
+        match (alert.update(KIND, level, now, now, policy.cooldown), error) {
+            (Some(_), Some(error)) => {
+                self.failed_server = state.server(&self.leader).to_owned();
+                let silence = DisplayDuration(silence);
+                let problem = format!("has had no sample for {silence} ({error})");
+                self.push_alert(source_alert(&self.failed_server, KIND, &problem));
             }
-            AlertEvent::Resolved => {
-                format!("{leader} no longer raises an alert for missing followers")
-            }
-        };
-        self.monitor.shared.alerts().push(Alert {
-            follower: self.leader.as_str().into(),
-            kind: ALERT,
-            event,
-            level: Level::Critical,
-            lag: None,
-            backlog: None,
-            at: clock::wall(),
-            message,
+            (Some(_), None) => self.push_recovery(&self.failed_server, KIND, "responds again"),
+            (None, _) => {}
+        }
+    }
+
+    fn push_recovery(&self, server: &str, kind: AlertKind, change: &str) {
+        self.push_resolved(Alert {
+            is_recovery: true,
+            ..source_alert(server, kind, change)
         });
+    }
+
+    /// Resolves an alert because polling has stopped.
+    fn push_ended(&self, server: &str, kind: AlertKind) {
+        let name = kind.as_str();
+        let change = format!("is no longer monitored, so its `{name}` alert has ended");
+        self.push_resolved(source_alert(server, kind, &change));
+    }
+
+    fn push_resolved(&self, alert: Alert) {
+        let event = AlertEvent::Resolved;
+        self.push_alert(Alert { event, ..alert });
+    }
+
+    fn push_alert(&self, alert: Alert) {
+        self.monitor.shared.alerts().push(alert);
+    }
+}
+
+/// A firing alert of a source. Its message is the name of the `server`, followed by `predicate`.
+fn source_alert(server: &str, kind: AlertKind, predicate: &str) -> Alert {
+    Alert {
+        follower: server.into(),
+        kind,
+        event: AlertEvent::Firing,
+        is_recovery: false,
+        level: Level::Critical,
+        lag: None,
+        backlog: None,
+        at: clock::wall(),
+        message: format!("{server} {predicate}"),
     }
 }
 
@@ -271,8 +372,6 @@ fn worst(name: &str, readings: Vec<FollowerReading>) -> FollowerReading {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     fn update(followers: &mut PolledFollowers, readings: Readings) -> PollState {

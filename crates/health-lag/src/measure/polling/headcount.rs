@@ -18,6 +18,8 @@ pub(super) struct Headcount {
     /// Since when there are too few followers.
     short_since: Option<Duration>,
     was_met: bool,
+    /// Whether the shortage continues a critical alert, and so gets no tolerance.
+    is_urgent: bool,
     /// The followers that have left since the number was last met. They affect only the message.
     left: BTreeSet<String>,
 }
@@ -43,8 +45,15 @@ impl Headcount {
         } else {
             self.short_since = None;
             self.was_met = true;
+            self.is_urgent = false;
             self.left.clear();
         }
+    }
+
+    /// Ends the tolerance of the current shortage. Returns `false` if there is no shortage.
+    pub(super) fn end_tolerance(&mut self) -> bool {
+        self.is_urgent = self.short_since.is_some();
+        self.is_urgent
     }
 
     pub(super) fn missing(&self) -> usize {
@@ -79,7 +88,8 @@ impl Headcount {
 
     /// The level of the alert, once followers have been missing for `tolerance`.
     pub(super) fn alert_level(&self, now: Duration, tolerance: Duration) -> Option<Level> {
-        (now.saturating_sub(self.short_since?) >= tolerance).then_some(Level::Critical)
+        let has_lasted = now.saturating_sub(self.short_since?) >= tolerance;
+        (has_lasted || self.is_urgent).then_some(Level::Critical)
     }
 }
 

@@ -1,0 +1,166 @@
+//! What a subscriber receives from a polled source, and when.
+
+use std::sync::{Arc, Mutex};
+
+use health_core::{CheckStatus, Health};
+use health_lag::{
+    AlertEvent, AlertKind, Expected, FollowerReading, LagMonitor, LagSource, Readings, Sample,
+    SourceError, async_trait,
+};
+use tokio::time::{Instant, sleep};
+
+use crate::{alert_log, secs, started};
+
+/// A source of a leader that writes one position per second.
+#[derive(Clone)]
+struct Source {
+    expected: Expected,
+    begin: Instant,
+    /// `down`, or a word for each connection: its name, and `-` if it is stopped or `!` if it applies nothing.
+    listed: Arc<Mutex<&'static str>>,
+}
+
+#[async_trait]
+impl LagSource for Source {
+    fn expected(&self) -> Expected {
+        self.expected.clone()
+    }
+
+    async fn poll(&self) -> Result<Readings, SourceError> {
+        let listed = *self.listed.lock().unwrap();
+        if listed == "down" {
+            return Err(SourceError::new("refused"));
+        }
+        let leader = self.begin.elapsed().as_secs();
+        let mut readings = Readings::new();
+        for word in listed.split_whitespace() {
+            let applied = if word.ends_with('!') { 0 } else { leader };
+            let sample = Sample::new(leader, applied).stopped(word.ends_with('-'));
+            readings = readings.follower(FollowerReading::new(&word[..1], Ok(sample)));
+        }
+        Ok(readings)
+    }
+}
+
+struct Scene {
+    health: Health,
+    monitor: LagMonitor,
+    listed: Arc<Mutex<&'static str>>,
+}
+
+impl Scene {
+    /// Returns between two polls.
+    async fn start(expected: Expected, listed: &'static str) -> Self {
+        let (health, monitor) = started();
+        let listed = Arc::new(Mutex::new(listed));
+        let source = Source {
+            expected,
+            begin: Instant::now(),
+            listed: listed.clone(),
+        };
+        monitor.poll("db1", source).start().unwrap();
+        sleep(secs(1) / 2).await;
+        Self {
+            health,
+            monitor,
+            listed,
+        }
+    }
+
+    /// Lists these followers for some seconds, and returns the alerts of that time.
+    async fn list(&self, listed: &'static str, seconds: u64) -> Vec<String> {
+        self.monitor.take_alerts();
+        *self.listed.lock().unwrap() = listed;
+        sleep(secs(seconds)).await;
+        alert_log(&self.monitor)
+    }
+
+    async fn status(&self) -> CheckStatus {
+        self.health.run_now("lag").await.unwrap().status()
+    }
+}
+
+const NONE: [&str; 0] = [];
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_source_rings_once_after_the_silence_whenever_it_started() {
+    for (expected, first, server, listed) in [
+        (Expected::AtLeast(1), "down", "db1", "b"),
+        (Expected::AtLeast(0), "down", "db1", ""),
+        (Expected::AtLeast(0), "", "db1", ""),
+        (Expected::AtLeast(1), "b", "b", "b"),
+        (Expected::Named("b".into()), "down", "b", "b"),
+    ] {
+        let scene = Scene::start(expected, first).await;
+        assert_eq!(scene.list("down", 9).await, NONE);
+        let alerts = scene.list("down", 2).await;
+        assert_eq!(alerts, [format!("{server} no_data:firing")]);
+        assert!(scene.monitor.alerts()[0].message.contains("refused"));
+        assert_eq!(scene.list("down", 300).await, NONE);
+        let alerts = scene.list(listed, 60).await;
+        assert_eq!(alerts, [format!("{server} no_data:resolved")]);
+        assert!(scene.monitor.alerts()[0].is_recovery);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_stop_only_degrades_but_a_long_or_a_repeated_one_rings() {
+    let scene = Scene::start(Expected::AtLeast(1), "b").await;
+    for _ in 0..3 {
+        assert_eq!(scene.list("b-", 9).await, NONE);
+        assert_eq!(scene.status().await, CheckStatus::Degraded);
+        assert!(scene.monitor.followers_within(secs(60)).unwrap().is_empty());
+        assert_eq!(scene.list("b", 61).await, NONE);
+    }
+    assert_eq!(scene.list("b-", 11).await, ["b stalled:firing"]);
+    assert_eq!(scene.status().await, CheckStatus::Unhealthy);
+    assert_eq!(scene.list("b", 61).await, ["b stalled:resolved"]);
+    for _ in 0..2 {
+        assert_eq!(scene.list("b-", 4).await, NONE);
+        assert_eq!(scene.list("b", 30).await, NONE);
+    }
+    assert_eq!(scene.list("b-", 4).await, ["b stalled:firing"]);
+
+    let late = Scene::start(Expected::AtLeast(1), "b-").await;
+    assert_eq!(late.status().await, CheckStatus::Unhealthy);
+    assert_eq!(late.list("b-", 9).await, NONE);
+    assert_eq!(late.list("b-", 2).await, ["b stalled:firing"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_leaves_during_a_critical_alert_is_missed_at_once() {
+    const MISSING: &str = "db1 too_few_followers:firing";
+    const ENDED: &str = "b stalled:resolved";
+    use CheckStatus::{Degraded, Healthy, Unhealthy};
+    for (required, before, after, alerts, status) in [
+        (2, "a b-", "a", &[MISSING, ENDED][..], Unhealthy),
+        // The other connection keeps the name, whose alert ends 5 s later.
+        (2, "b b-", "b", &[MISSING], Unhealthy),
+        (1, "a b-", "a", &[ENDED], Healthy),
+        (2, "a b", "a", &[], Degraded),
+    ] {
+        let scene = Scene::start(Expected::AtLeast(required), "a b").await;
+        // An earlier shortage has begun the cooldown.
+        scene.list("", 12).await;
+        scene.list(before, 15).await;
+        assert_eq!(scene.list(after, 1).await, alerts, "{before}");
+        assert_eq!(scene.status().await, status, "{before}");
+        let alerts = scene.monitor.alerts();
+        assert!(!alerts.iter().any(|alert| alert.is_recovery), "{before}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_prediction_that_comes_true_is_no_recovery() {
+    let scene = Scene::start(Expected::AtLeast(1), "b").await;
+    scene.list("b!", 40).await;
+    let mut alerts = scene.monitor.alerts();
+    alerts.retain(|alert| alert.event == AlertEvent::Resolved);
+    assert_eq!(alerts.len(), 1);
+    assert_eq!(alerts[0].kind, AlertKind::PredictedBreach);
+    assert!(!alerts[0].is_recovery && alerts[0].message.starts_with("b is no better"));
+
+    scene.list("b", 10).await;
+    let alerts = scene.monitor.alerts();
+    assert!(alerts.len() == 2 && alerts.iter().all(|alert| alert.is_recovery));
+}
