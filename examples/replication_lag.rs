@@ -47,7 +47,9 @@ async fn replicate(
     standby: Follower,
     shutdown: Shutdown,
 ) -> Result<(), BoxError> {
-    let (mut applied, mut prediction, mut outcome) = (0, 0.0, 0.0);
+    let mut applied = 0;
+    let mut prediction = 0.0;
+    let mut outcome = 0.0;
     for (second, slow_rate) in (1..=END).zip([35, 45, 40, 48, 32].into_iter().cycle()) {
         if worker.idle(sleep(Duration::from_secs(1))).await.is_none() {
             return Ok(());
@@ -66,7 +68,8 @@ async fn replicate(
             .lag_duration()
             .zip(status.predicted)
             .ok_or("the lag is unknown")?;
-        let (measured, predicted) = (lag.as_secs_f64(), forecast.lag.as_secs_f64());
+        let measured = lag.as_secs_f64();
+        let predicted = forecast.lag.as_secs_f64();
         println!("measured {measured:4.1} s | predicted {predicted:4.1} s in 60 s");
         match second {
             PREDICTED_AT => prediction = predicted,

@@ -33,7 +33,9 @@ impl CheckFlag {
 pub(crate) fn parse(text: &str) -> Result<CheckFlag, String> {
     let invalid = || "expected NAME=PATH or NAME=URL".to_owned();
     let (name, mut target) = text.split_once('=').ok_or_else(invalid)?;
-    let (mut critical, mut live, mut startup) = (false, false, false);
+    let mut critical = false;
+    let mut live = false;
+    let mut startup = false;
     while let Some((rest, word)) = target.rsplit_once(':') {
         match word {
             "critical" => critical = true,

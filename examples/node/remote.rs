@@ -80,7 +80,8 @@ pub(crate) fn poll_lag(
         }
         replicas.unwrap_or(0)
     };
-    let (name, url) = (&flag.name, flag.target.trim_end_matches(REPLICA));
+    let name = &flag.name;
+    let url = flag.target.trim_end_matches(REPLICA);
     let (scheme, _) = url.split_once("://").unwrap_or_default();
     let poller = match (scheme, flag.target.ends_with(REPLICA)) {
         ("postgres" | "postgresql", false) => {

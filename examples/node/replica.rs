@@ -14,7 +14,8 @@ pub(crate) fn start(health: &Health, lag: &LagMonitor, takes: Duration) -> Resul
     let follower = lag.register_follower_of("replica", "leader")?;
     push(&follower, 0, 0);
     health.spawn(async move {
-        let (log, applied) = (watch::Sender::new(0), watch::Sender::new(0));
+        let log = watch::Sender::new(0);
+        let applied = watch::Sender::new(0);
         tokio::join!(
             lead(&log, &applied, &follower),
             follow(log.subscribe(), &applied, takes, &follower)

@@ -202,7 +202,8 @@ impl<N: Number> From<Gauge<N>> for Registration {
             Reader::Async(read) => {
                 let rules = Arc::new(rules);
                 check_fn(name, move |_| {
-                    let (rules, value) = (rules.clone(), read());
+                    let rules = rules.clone();
+                    let value = read();
                     async move { rules.outcome(value.await) }
                 })
             }

@@ -145,10 +145,8 @@ mod tests {
     #[test]
     fn figures_are_judged_in_both_directions() {
         use Status::{Degraded, Healthy, Unhealthy};
-        let (rising, falling) = (
-            StatusLimits::rising(0.8, 0.9),
-            StatusLimits::falling(21.0, 3.0),
-        );
+        let rising = StatusLimits::rising(0.8, 0.9);
+        let falling = StatusLimits::falling(21.0, 3.0);
         for (limits, value, verdict) in [
             (rising, 0.0, (Healthy, 0.8)),
             (rising, 0.799, (Healthy, 0.8)),
@@ -206,10 +204,8 @@ mod tests {
 
     #[test]
     fn invalid_limits_are_refused() {
-        let (rising, falling) = (
-            StatusLimits::rising(0.8, 0.9),
-            StatusLimits::falling(21.0, 3.0),
-        );
+        let rising = StatusLimits::rising(0.8, 0.9);
+        let falling = StatusLimits::falling(21.0, 3.0);
         for (limits, degraded, unhealthy, good) in [
             (rising, 0.5, 0.5, true),
             (rising, 0.0, 1.0, true),

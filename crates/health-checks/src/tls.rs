@@ -440,7 +440,8 @@ mod tests {
             let certificate = params.self_signed(&key).unwrap().pem();
             (certificate, key.serialize_pem())
         };
-        let ((certificate, key), (_, other)) = (pair(), pair());
+        let (certificate, key) = pair();
+        let (_, other) = pair();
         let both = format!("{certificate}{key}");
         let with = |certificate: &str, key: &str| {
             let tls = ClientCertificate::from_pem(certificate, key);

@@ -81,7 +81,8 @@ fn parse_url(text: &str) -> Result<Url, String> {
 /// Omits the query, which may contain secrets.
 impl fmt::Display for ProbeTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (scheme, path) = (self.url.scheme(), self.url.path());
+        let scheme = self.url.scheme();
+        let path = self.url.path();
         match &self.transport {
             Transport::Tcp => write!(f, "{scheme}://{}{path}", self.url.authority()),
             #[cfg(unix)]

@@ -57,12 +57,13 @@ impl WatchedNode {
 /// Shows the nodes until a signal arrives or the output is closed.
 pub(crate) async fn run(nodes: &[WatchedNode]) -> io::Result<()> {
     #[cfg(unix)]
-    let (mut interrupt, mut terminate) = (
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::terminate())?,
-    );
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    #[cfg(unix)]
+    let mut terminate = signal(SignalKind::terminate())?;
     #[cfg(windows)]
-    let (mut interrupt, mut terminate) = (ctrl_c()?, ctrl_break()?);
+    let mut interrupt = ctrl_c()?;
+    #[cfg(windows)]
+    let mut terminate = ctrl_break()?;
     let is_terminal = io::stdout().is_terminal();
     if is_terminal {
         print(ENTER_SCREEN)?;
@@ -116,7 +117,8 @@ async fn show(nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
 
 /// The rows of a node: its own, one for each check, and one for its shutdown.
 async fn fetch_rows(node: &WatchedNode) -> io::Result<Vec<WatchRow>> {
-    let (client, ProbeTarget { url, transport }) = (&node.client, &node.target);
+    let client = &node.client;
+    let ProbeTarget { url, transport } = &node.target;
     if *transport == Transport::Grpc {
         let result = grpc::check(client, url).await?;
         return Ok(vec![plain_row(&node.label, &result)]);

@@ -39,7 +39,8 @@ impl Extension for ClusterExtension {
     }
 
     fn section(&self) -> Option<Section> {
-        let (jobs, state) = (self.0.cluster_jobs(), self.0.cluster_state());
+        let jobs = self.0.cluster_jobs();
+        let state = self.0.cluster_state();
         let mut rows = Vec::new();
         #[cfg(feature = "config")]
         rows.extend(crate::config::commands::rows(&self.0));

@@ -124,7 +124,8 @@ pub(crate) struct StoreFailure {
 
 impl State {
     pub(crate) fn new(me: MemberId, timings: Timings) -> Self {
-        let (lease, interval) = (timings.lease, timings.interval);
+        let lease = timings.lease;
+        let interval = timings.interval;
         Self {
             member_list: MemberList::new(me, interval),
             incidents: Incidents::new(interval * 2, lease * 2),
@@ -226,7 +227,8 @@ impl Shared {
     }
 
     pub(crate) fn cluster_state(&self) -> ClusterState {
-        let (me, now) = (self.member(), self.clock.now());
+        let me = self.member();
+        let now = self.clock.now();
         let state = self.lock();
         let (leader, epoch) = state.leader().unzip();
         let mut members = state.member_list.members(me, now);

@@ -71,7 +71,8 @@ async fn elect(world: Arc<World>, seed: u64) -> Vec<(u64, u64)> {
             }
         });
         let work = cluster.add_job(job.timeout(LEASE * 10)).unwrap();
-        let (operated, maintenances) = (cluster.clone(), periods());
+        let operated = cluster.clone();
+        let maintenances = periods();
         let operate = async move {
             for maintenance in maintenances {
                 sleep_until(maintenance.start).await;

@@ -146,7 +146,8 @@ impl Engine {
         let new = Arc::new(judge_all(&self.checks, &self.groups, &self.node, now.mono));
         let old = std::mem::replace(&mut self.verdicts, Arc::clone(&new));
         for &probe in Probe::ALL {
-            let (old, new) = (old.probe(probe), new.probe(probe));
+            let old = old.probe(probe);
+            let new = new.probe(probe);
             if (old.status, old.passing) != (new.status, new.passing) {
                 if probe == Probe::Health {
                     self.status_since = Some(now.wall);

@@ -29,7 +29,8 @@ impl PendingLogs {
 
 /// A summary is a warning even if the present status is healthy.
 fn write_summary(change: &Change) {
-    let (reason, error) = (change.reason.as_deref(), change.error.as_deref());
+    let reason = change.reason.as_deref();
+    let error = change.error.as_deref();
     let changes = change.count;
     match &change.subject {
         Subject::Check { name, to, .. } => {

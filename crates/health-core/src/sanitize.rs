@@ -344,7 +344,8 @@ mod tests {
                     .detail("deep", deep)
                     .detail("password", Value::from(vec![1])),
             );
-            let (open, close) = (open.repeat(7), close.repeat(7));
+            let open = open.repeat(7);
+            let close = close.repeat(7);
             assert_eq!(
                 serde_json::to_string(&sanitized.outcome.details).unwrap(),
                 format!(r#"{{"deep":{open}"…"{close},"password":"***"}}"#)

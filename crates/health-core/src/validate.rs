@@ -131,7 +131,8 @@ mod tests {
             ),
             (
                 refused(|s| {
-                    (s.impact, s.probes) = (Impact::Informational, s.probes.with(Probe::Live));
+                    s.impact = Impact::Informational;
+                    s.probes = s.probes.with(Probe::Live);
                 }),
                 "no effect",
             ),
@@ -140,7 +141,10 @@ mod tests {
                 "between two runs",
             ),
             (
-                refused(|s| (s.max_age, s.jitter) = (Some(s.interval * 2), s.interval)),
+                refused(|s| {
+                    s.max_age = Some(s.interval * 2);
+                    s.jitter = s.interval;
+                }),
                 "between two runs",
             ),
             (

@@ -258,7 +258,8 @@ impl Endpoint {
 
 impl Drop for CursorGuard<'_> {
     fn drop(&mut self) {
-        let (members, first) = (self.members, self.first);
+        let members = self.members;
+        let first = self.first;
         let count = members.endpoints.len();
         let steps = self.winner.map_or(1, |attempt| attempt % count);
         if steps > 0 && members.cursor.fetch_max(first + steps, Ordering::Relaxed) == first {

@@ -34,7 +34,8 @@ impl Endpoints {
     /// an optional query. The error does not repeat the text, which may contain a password.
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidSettings> {
         let (list, query) = text.split_once('?').unwrap_or((text, ""));
-        let (mut addresses, mut credentials) = (Vec::new(), None);
+        let mut addresses = Vec::new();
+        let mut credentials = None;
         for endpoint in list.split(',') {
             let (address, login) = parse(endpoint).ok_or_else(|| {
                 invalid(
@@ -100,7 +101,9 @@ fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
 
 /// Reads the files of `cacert=FILE&cert=FILE&key=FILE`.
 fn tls_connector(query: &str) -> Result<TlsConnector, InvalidSettings> {
-    let (mut roots, mut certificate, mut key) = (None, None, None);
+    let mut roots = None;
+    let mut certificate = None;
+    let mut key = None;
     for parameter in query.split_terminator('&') {
         let (name, path) = parameter.split_once('=').unwrap_or_default();
         let content = match name {

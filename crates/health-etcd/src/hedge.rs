@@ -43,7 +43,8 @@ impl Hedge {
             if now() >= due
                 && let Some(number) = waiting.next()
             {
-                let (started, response) = (now(), attempt(number));
+                let started = now();
+                let response = attempt(number);
                 running.push(async move { (number, started, response.await) });
                 due = started + delay(*lock(&self.0), number);
             }

@@ -111,7 +111,8 @@ impl EtcdStore {
 
     /// Warns if etcd, which is at `revision`, can still read a revision that it should have compacted.
     async fn check_compaction(&self, revision: i64) {
-        let (mut checked_at, now) = (self.compaction_checked_at.lock().await, server::now());
+        let mut checked_at = self.compaction_checked_at.lock().await;
+        let now = server::now();
         if checked_at.is_some_and(|at| now < at + COMPACTION_CHECK_INTERVAL) {
             return;
         }

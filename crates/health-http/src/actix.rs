@@ -55,7 +55,8 @@ impl HealthMiddleware {
     /// The response of an endpoint, or a refusal during the startup; `None` if the request is for the application.
     fn respond(&self, request: &ServiceRequest) -> Option<HttpResponse> {
         let path = request.match_info().unprocessed();
-        let (health, is_safe) = (self.service.health(), request.method().is_safe());
+        let health = self.service.health();
+        let is_safe = request.method().is_safe();
         if !startup::admits(health, Some(&self.service), is_safe, path) {
             return Some(convert::response(startup::unavailable()));
         }

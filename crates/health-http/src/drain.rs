@@ -92,7 +92,8 @@ where
         let is_http1 = request.version() < Version::HTTP_2;
         let is_connect = request.method() == Method::CONNECT;
         let health = self.layer.health.clone();
-        let (is_safe, path) = (request.method().is_safe(), request.uri().path());
+        let is_safe = request.method().is_safe();
+        let path = request.uri().path();
         if !startup::admits(&health, self.layer.endpoints.as_ref(), is_safe, path) {
             return Box::pin(async { Ok(startup::unavailable()) });
         }

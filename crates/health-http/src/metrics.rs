@@ -91,11 +91,13 @@ pub fn observe(
     health: &Health,
     mut register: impl FnMut(&Metric, Box<dyn Fn() -> Vec<MetricSample> + Send + Sync>) + Send + 'static,
 ) -> io::Result<()> {
-    let (node, mut known) = (WeakHealth::new(health), HashSet::new());
+    let node = WeakHealth::new(health);
+    let mut known = HashSet::new();
     update_periodically(health, move || {
         for metric in collect_weak(&node) {
             if known.insert(metric.name) {
-                let (node, name) = (node.clone(), metric.name);
+                let node = node.clone();
+                let name = metric.name;
                 let read = move || {
                     let current = collect_weak(&node)
                         .into_iter()
@@ -121,7 +123,8 @@ fn update_periodically(
     mut update: impl FnMut() + Send + 'static,
 ) -> io::Result<()> {
     update();
-    let (node, runtime) = (WeakHealth::new(health), Handle::try_current());
+    let node = WeakHealth::new(health);
+    let runtime = Handle::try_current();
     let run = move || {
         // The node must be read with the clock of its runtime, which a test may have paused.
         let _context = runtime.as_ref().map(Handle::enter);

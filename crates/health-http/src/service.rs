@@ -282,7 +282,8 @@ impl Inner {
         group: Option<&str>,
         representation: &Representation,
     ) -> Option<Response<Body>> {
-        let (format, excluded) = (representation.format, &representation.excluded);
+        let format = representation.format;
+        let excluded = &representation.excluded;
         let report = match group {
             None => self.health.report(),
             Some(name) => self.health.group_report(name)?,
@@ -317,7 +318,8 @@ impl Inner {
     /// Responds to a readiness, liveness or startup probe. The cost does not depend on the number
     /// of checks, unless the client asks for the Kubernetes format, which lists them.
     fn probe(&self, probe: Probe, representation: &Representation) -> Response<Body> {
-        let (format, excluded) = (representation.format, &representation.excluded);
+        let format = representation.format;
+        let excluded = &representation.excluded;
         let health = &self.health;
         let verdict = health.verdict(probe);
         let status = verdict.status;

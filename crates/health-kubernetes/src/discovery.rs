@@ -55,7 +55,8 @@ impl EndpointSlices {
 #[async_trait]
 impl Discovery for EndpointSlices {
     async fn members(&self) -> Result<BTreeSet<String>, BoxError> {
-        let (namespace, service) = (&self.namespace, &self.service);
+        let namespace = &self.namespace;
+        let service = &self.service;
         let api = Api::<EndpointSlice>::namespaced(self.client.clone(), namespace);
         let params = ListParams::default().labels(&format!("kubernetes.io/service-name={service}"));
         let slices = api

@@ -29,7 +29,8 @@ pub(crate) fn explain(
         let cause = causes.last().unwrap_or(&error).to_string();
         return StoreError::Unavailable(explained(&cause, error.into()));
     };
-    let (code, reason) = (status.code, &*status.reason);
+    let code = status.code;
+    let reason = &*status.reason;
     let cause = format!("the API server responded with {code}: {}", status.message);
     match (code, reason) {
         (_, "AlreadyExists" | "Conflict") => StoreError::Conflict,

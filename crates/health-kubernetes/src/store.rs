@@ -85,7 +85,8 @@ impl KubernetesStore {
 
     fn decode(&self, key: &str, found: &DynamicObject) -> Result<Record, StoreError> {
         let (_, record) = object::decode(&self.cluster, found).ok_or_else(|| {
-            let (kind, name) = (object::resource(key).kind, object::name(&self.cluster, key));
+            let kind = object::resource(key).kind;
+            let name = object::name(&self.cluster, key);
             let message = format!("the {kind} `{name}` is not a record of this cluster");
             StoreError::Refused(message.into())
         })?;
@@ -117,7 +118,8 @@ impl Store for KubernetesStore {
         expected: Option<&Version>,
         value: &[u8],
     ) -> Result<Version, StoreError> {
-        let (api, name) = (self.api(key), object::name(&self.cluster, key));
+        let api = self.api(key);
+        let name = object::name(&self.cluster, key);
         let mut object = object::encode(&self.cluster, key, value, &MicroTime(Timestamp::now()));
         let id = write_id()?;
         object
@@ -126,7 +128,8 @@ impl Store for KubernetesStore {
         let (verb, written) = if let Some(version) = expected {
             object.metadata.resource_version = Some(version.as_str().to_owned());
             // A PUT would create a deleted Lease again, whatever the version.
-            let (params, patch) = (PatchParams::default(), Patch::Merge(object));
+            let params = PatchParams::default();
+            let patch = Patch::Merge(object);
             ("patch", api.patch(&name, &params, &patch).await)
         } else {
             ("create", api.create(&PostParams::default(), &object).await)

@@ -104,7 +104,8 @@ impl LagMonitor {
         now: Duration,
     ) -> Result<Follower, LagError> {
         let validate = |name| validate_name(name, &self.shared.redaction);
-        let (name, leader) = (validate(name)?, leader.map(validate).transpose()?);
+        let name = validate(name)?;
+        let leader = leader.map(validate).transpose()?;
         let mut registry = lock(&self.shared.registry);
         if registry.followers.contains_key(&name) {
             return Err(LagError::Taken(name.to_string()));

@@ -193,7 +193,8 @@ impl MysqlCheck {
             });
         }
         if expected_role.is_some() && status.is_group_secondary() {
-            (state.role, state.replicating) = (Some(DatabaseRole::Replica), Some(true));
+            state.role = Some(DatabaseRole::Replica);
+            state.replicating = Some(true);
         } else if expected_role.is_some() {
             let version: String = variables.value(3)?;
             let channels = Channel::query(&self.source, &version, deadline).await?;

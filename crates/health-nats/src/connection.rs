@@ -213,7 +213,8 @@ impl Connector {
         if requires_tls(&self.servers) {
             options = options.require_tls(true);
         }
-        let (options, tls_problem) = (&options, &tls_problem);
+        let options = &options;
+        let tls_problem = &tls_problem;
         connect_to_any(&self.servers, |server| async move {
             let connected = server.connect(options.clone()).await;
             connected.map_err(|error| match (error.kind(), tls_problem) {
@@ -259,7 +260,8 @@ impl ServerConfig {
     async fn connect(&self, options: ConnectOptions) -> Result<Connection, ConnectError> {
         // The client needs the name to verify the certificate, and resolves it again. This lookup
         // comes first, because a name server that hangs would block the client's thread.
-        let (host, port) = (self.address.host(), self.address.port());
+        let host = self.address.host();
+        let port = self.address.port();
         let found = self.resolver.addresses(host, port).await;
         found.map_err(|error| ConnectError::with_source(ConnectErrorKind::Dns, error))?;
         let lame_duck = Arc::new(AtomicBool::new(false));

@@ -288,7 +288,8 @@ impl Store for PostgresStore {
     }
 
     async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
-        let (cluster, start) = (literal(&self.cluster), literal(prefix));
+        let cluster = literal(&self.cluster);
+        let start = literal(prefix);
         // UTF-8 never contains this byte.
         let end = literal([prefix.as_bytes(), &[0xff]].concat());
         let condition = format!("cluster = {cluster} AND key >= {start} AND key < {end}");

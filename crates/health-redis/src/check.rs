@@ -233,7 +233,8 @@ fn judge_memory(limits: StatusLimits, memory: &Memory) -> Assessment {
         );
     };
     let (status, limit) = limits.judge(used);
-    let (used, limit) = (percent(used), percent(limit));
+    let used = percent(used);
+    let limit = percent(limit);
     let text = format!("memory {used} % used, limit {limit} %");
     match status {
         Status::Healthy => (status, text),

@@ -301,11 +301,9 @@ fn connected_replica(line: &str, primary: StreamPosition) -> Option<FollowerRead
         .split(',')
         .filter_map(|field| field.split_once('='))
         .collect();
-    let (ip, port, state) = (
-        fields.get("ip")?,
-        fields.get("port")?,
-        *fields.get("state")?,
-    );
+    let ip = fields.get("ip")?;
+    let port = fields.get("port")?;
+    let state = *fields.get("state")?;
     let acknowledged: u64 = fields.get("offset")?.parse().ok()?;
     let silent: u64 = fields.get("lag")?.parse().ok()?;
     let overdue = Duration::from_secs(silent.saturating_sub(ACKNOWLEDGEMENT_SECONDS));

@@ -50,7 +50,8 @@ impl Output {
     }
 
     fn termination_writer(&self, progress: &Arc<ShutdownProgress>) -> Option<Writer> {
-        let (path, progress) = (self.termination_log.clone()?, Arc::clone(progress));
+        let path = self.termination_log.clone()?;
+        let progress = Arc::clone(progress);
         Some(Box::new(move || {
             let Ok(path) = path.lock() else { return Ok(()) };
             let report = progress.report().brief().to_string();

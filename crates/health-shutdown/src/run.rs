@@ -158,7 +158,8 @@ async fn run_step(
     }
     let held_up_by = held_up_by(progress, limits.abort);
     progress.update_step(id, |report, elapsed| report.started = Some(elapsed));
-    let (deadline, abort_at) = (now + limits.cancel, now + limits.abort);
+    let deadline = now + limits.cancel;
+    let abort_at = now + limits.abort;
     let token = CancellationToken::new();
     let cx = StepContext {
         token: token.clone(),
@@ -205,7 +206,8 @@ async fn run_step(
         report.repeats(&progress.reason)
     });
     if result != StepResult::Done && is_known != Some(true) {
-        let (step, ended) = (name(), result.predicate());
+        let step = name();
+        let ended = result.predicate();
         if result.is_success() {
             log.write(move || tracing::warn!(step, "a shutdown step {ended}"));
         } else {
@@ -218,6 +220,7 @@ async fn run_step(
 /// the earlier one is the cause.
 fn held_up_by(progress: &ShutdownProgress, left: Duration) -> Option<String> {
     let (name, took) = progress.slowest_step().filter(|(_, took)| *took > left)?;
-    let (left, took) = (DisplayDuration(left), DisplayDuration(took));
+    let left = DisplayDuration(left);
+    let took = DisplayDuration(took);
     Some(format!("had only {left}, because `{name}` took {took}"))
 }

@@ -59,7 +59,8 @@ pub(crate) fn spawn<S, E>(
     if dropped.is_cancelled() {
         shutdown.log.write(|| tracing::warn!("{SIGNAL_IGNORED}"));
     }
-    let (handle, subject) = (Arc::downgrade(shutdown), format!("server `{name}`"));
+    let handle = Arc::downgrade(shutdown);
+    let subject = format!("server `{name}`");
     let task = AbortOnDropHandle::new(runtime.spawn(async move {
         let result = catch_panic(|| async { task_result(server.await) }).await;
         let is_serving = |shutdown: &Arc<Inner>| !shutdown.intake_closed.is_cancelled();

@@ -36,7 +36,8 @@ pub(crate) fn spawn(
         }
         task_result(work.await)
     });
-    let (mut announced, handle) = (shutdown.announced.subscribe(), Arc::downgrade(shutdown));
+    let mut announced = shutdown.announced.subscribe();
+    let handle = Arc::downgrade(shutdown);
     runtime.spawn(async move {
         let fail = |how: String| {
             let Some(shutdown) = handle.upgrade() else {

@@ -134,7 +134,8 @@ impl Inner {
         // Locked until `begun` is set, so that each step is in the report.
         let mut plan = self.plan();
         let steps = mem::take(&mut plan.reports);
-        let (deadline, drain_delay) = (self.deadline, self.drain_delay_after(&reason));
+        let deadline = self.deadline;
+        let drain_delay = self.drain_delay_after(&reason);
         let progress =
             ShutdownProgress::new(reason.clone(), drain_delay, steps, redaction(&self.health));
         let progress = Arc::new(progress);
@@ -186,7 +187,8 @@ impl Inner {
     }
 
     fn arm_watchdog(self: &Arc<Self>, progress: Arc<ShutdownProgress>) {
-        let (handle, output) = (Arc::downgrade(self), self.output.clone());
+        let handle = Arc::downgrade(self);
+        let output = self.output.clone();
         self.watchdog.arm(Watched {
             deadline: clock::real_instant() + self.deadline,
             worker_has_hung: Arc::clone(&self.workers.has_hung),
@@ -224,7 +226,8 @@ impl Inner {
     #[cfg(all(feature = "systemd", unix))]
     pub(crate) fn spawn_systemd_task(self: &Arc<Self>) {
         let Some(systemd) = &self.systemd else { return };
-        let (handle, interval) = (Arc::downgrade(self), systemd.interval());
+        let handle = Arc::downgrade(self);
+        let interval = systemd.interval();
         self.health.spawn(async move {
             while let Some(shutdown) = handle.upgrade() {
                 shutdown.notify_systemd(shutdown.health.verdict(Probe::Live).passing);
@@ -247,7 +250,8 @@ impl Inner {
 
 /// Why an orchestrator may have stopped the node: failing liveness checks, and a stall.
 fn liveness_failures(health: &Health) -> Vec<String> {
-    let (live, report) = (health.verdict(Probe::Live), health.report());
+    let live = health.verdict(Probe::Live);
+    let report = health.report();
     if live.passing {
         return match &report.readiness_override {
             Some(stall @ ReadinessOverride::Stalled { .. }) => vec![stall.to_string()],

@@ -102,7 +102,8 @@ impl ServiceState {
             };
         };
         let phase = report.phase.unwrap_or(Phase::Announce);
-        let (left, all) = (report.steps_left(), report.steps.len());
+        let left = report.steps_left();
+        let all = report.steps.len();
         Self {
             ready: false,
             stopping: Some(deadline),

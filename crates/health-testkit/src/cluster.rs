@@ -38,7 +38,8 @@ type SharedStore = Arc<dyn Store>;
 /// Runs the tests that need no outage. `open` opens the store of another member of the cluster with
 /// this name.
 pub async fn conforms(open: impl AsyncFn(&'static str) -> SharedStore) {
-    let (store, other) = (open("shop").await, open("shop").await);
+    let store = open("shop").await;
+    let other = open("shop").await;
     writes_compare_and_set(&*store, &*other).await;
     keys_and_values_are_kept(&*store).await;
     lists_match_prefixes_literally(&*store).await;
@@ -229,7 +230,8 @@ async fn keys_and_values_are_kept(store: &dyn Store) {
     let small = names.into_iter().zip(bytes.windows(256));
     let mut records = Records::new();
     for (name, value) in small.chain([("empty", &[][..]), ("large", &bytes)]) {
-        let (key, value) = (format!("kept/{name}"), value.to_vec());
+        let key = format!("kept/{name}");
+        let value = value.to_vec();
         let version = store.put(&key, None, &value).await.unwrap();
         records.insert(key, Record { version, value });
     }
@@ -324,7 +326,8 @@ fn number(value: &[u8]) -> u64 {
 async fn members_publish_at_the_same_time(open: &impl AsyncFn(&'static str) -> SharedStore) {
     let mut members = JoinSet::new();
     for member in 0..WRITERS {
-        let (store, key) = (open("shop").await, format!("member/{member}"));
+        let store = open("shop").await;
+        let key = format!("member/{member}");
         members.spawn(async move {
             let mut expected = None;
             for count in 0..WRITES {
@@ -350,7 +353,8 @@ async fn reads_are_snapshots(store: SharedStore, other: &dyn Store) {
     writer.spawn({
         let written = written.clone();
         async move {
-            let (mut first, mut second) = (None, None);
+            let mut first = None;
+            let mut second = None;
             for count in 1..=WRITERS * WRITES {
                 let value = count.to_be_bytes();
                 first = Some(

@@ -57,7 +57,8 @@ pub fn verifies_the_server(
     start: impl Fn(Files) -> Server,
     checks: impl Fn(&str) -> Vec<Registration>,
 ) {
-    let (trusted, unknown) = (Authority::new(), Authority::named("Unknown Root"));
+    let trusted = Authority::new();
+    let unknown = Authority::named("Unknown Root");
     alone_with_roots(test, &trusted.root, || {
         block_on(async {
             for (authority, name, refusal) in [

@@ -201,7 +201,8 @@ impl KeyValueCheck {
 
     fn key(&self) -> String {
         let since = clock::wall().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let (prefix, id) = (&self.prefix, fastrand::u64(..));
+        let prefix = &self.prefix;
+        let id = fastrand::u64(..);
         format!("{prefix}/{}/{id:016x}", since.as_secs())
     }
 
@@ -212,7 +213,8 @@ impl KeyValueCheck {
         reads: &mut u32,
     ) -> Result<Duration, RoundTripError> {
         let store = &self.store;
-        let (key, token) = (self.key(), token::generate());
+        let key = self.key();
+        let token = token::generate();
         // Set before the put, because this future may be dropped during it.
         *lock(&self.leftover) = Some(key.clone());
         let sent = clock::instant();

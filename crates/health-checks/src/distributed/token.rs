@@ -2,7 +2,8 @@
 
 /// Generates a random token: ASCII, always of the same length.
 pub(super) fn generate() -> String {
-    let (high, low) = (fastrand::u128(..), fastrand::u128(..));
+    let high = fastrand::u128(..);
+    let low = fastrand::u128(..);
     format!("health-probe {high:032x}{low:032x}")
 }
 

@@ -56,7 +56,8 @@ impl Expectation {
         if let Some((name, _)) = missing {
             return Some(format!("without the expected header `{name}`"));
         }
-        let (body, length) = (&response.body, response.body.len());
+        let body = &response.body;
+        let length = response.body.len();
         if self.body.iter().all(|text| contains(body, text)) {
             None
         } else if response.is_truncated {
@@ -116,7 +117,8 @@ mod tests {
             headers: vec![(name, part.to_owned())],
             ..any.clone()
         };
-        let (json, absent) = (header(CONTENT_TYPE, "application/json"), header(ETAG, ""));
+        let json = header(CONTENT_TYPE, "application/json");
+        let absent = header(ETAG, "");
         let cut = |body| BufferedResponse {
             is_truncated: true,
             ..response(200, body)

@@ -165,7 +165,8 @@ impl RateCheck {
     }
 
     fn validate(&self) -> Validation {
-        let (window, quantile) = (HumanDuration(self.window), HumanNumber(self.quantile));
+        let window = HumanDuration(self.window);
+        let quantile = HumanNumber(self.quantile);
         require(
             (MIN_WINDOW..=MAX_WINDOW).contains(&self.window),
             format!("the window is {window}; expected 1 s to 24 h"),
@@ -194,7 +195,8 @@ impl RateCheck {
     }
 
     fn outcome(&self, counts: &SampleStats) -> Outcome {
-        let (samples, errors) = (counts.samples, counts.errors);
+        let samples = counts.samples;
+        let errors = counts.errors;
         let error_rate = (samples > 0).then(|| to_f64(errors) / to_f64(samples));
         let (status, message) = match (error_rate, counts.quantile(self.quantile)) {
             (Some(rate), Some(latency)) if samples >= u64::from(self.min_samples) => {
@@ -230,7 +232,8 @@ impl RateCheck {
     }
 
     fn too_few(&self, samples: u64, errors: u64) -> (Status, String) {
-        let (window, min) = (HumanDuration(self.window), self.min_samples);
+        let window = HumanDuration(self.window);
+        let min = self.min_samples;
         let few =
             format!("{samples} samples in the last {window}; the limits apply from {min} samples");
         match (samples, errors) {
@@ -418,7 +421,8 @@ mod tests {
 
     #[test]
     fn invalid_limits_are_refused() {
-        let (ms, secs) = (Duration::from_millis, Duration::from_secs);
+        let ms = Duration::from_millis;
+        let secs = Duration::from_secs;
         let check = RateCheck::new;
         for refused in [
             RateCheck::with_window(ms(999)),

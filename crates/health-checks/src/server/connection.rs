@@ -271,7 +271,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_query_without_an_answer_is_sent_once_and_waited_for() {
         const SHORT: Duration = Duration::from_secs(1);
-        let (server, in_flight) = (Arc::new(Semaphore::new(0)), InFlight::default());
+        let server = Arc::new(Semaphore::new(0));
+        let in_flight = InFlight::default();
         let query = |answer: u8| -> QueryFuture<u8> {
             let server = server.clone();
             Box::pin(async move {

@@ -125,7 +125,8 @@ fn judge_connections(
     };
     let fraction = used_fraction(connections);
     let (status, threshold) = limits.judge(fraction);
-    let (fraction, threshold) = (percent(fraction), percent(threshold));
+    let fraction = percent(fraction);
+    let threshold = percent(threshold);
     let ConnectionUsage { used, limit } = connections;
     let text = format!("{used} of {limit} connections in use, {fraction} %, limit {threshold} %");
     match status {

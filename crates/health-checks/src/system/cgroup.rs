@@ -190,7 +190,9 @@ fn locate<'a>(
 fn group(membership: &str, version: Version) -> Option<&Path> {
     membership.lines().find_map(|line| {
         let mut fields = line.splitn(3, ':');
-        let (id, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
+        let id = fields.next()?;
+        let controllers = fields.next()?;
+        let path = fields.next()?;
         let holds = match version {
             Version::One => controllers.split(',').any(|name| name == "memory"),
             Version::Two => id == "0" && controllers.is_empty(),

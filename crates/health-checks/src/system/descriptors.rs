@@ -72,7 +72,8 @@ impl DescriptorCheck {
         };
         let used = to_f64(open) / to_f64(limit);
         let (status, at) = self.limits.judge(used);
-        let (used, at) = (percent(used), percent(at));
+        let used = percent(used);
+        let at = percent(at);
         let message = format!("{open} of {limit} descriptors open, {used} %, limit {at} %");
         Outcome::new(status, message)
             .detail("open", open)

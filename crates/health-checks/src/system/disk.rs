@@ -203,7 +203,8 @@ impl DiskCheck {
             let used = used_fraction(total, available);
             let (inode_status, inode_text) = usage(used, limits);
             if inode_status > status {
-                (status, text) = (inode_status, format!("inodes {inode_text}"));
+                status = inode_status;
+                text = format!("inodes {inode_text}");
             }
             outcome = outcome
                 .detail("inodes_used_percent", percent(used))
@@ -231,7 +232,8 @@ impl DiskCheck {
 /// Compares the used fraction of the space or the inodes with its limits, and describes it.
 fn usage(used: f64, limits: StatusLimits) -> (Status, String) {
     let (status, limit) = limits.judge(used);
-    let (used, limit) = (percent(used), percent(limit));
+    let used = percent(used);
+    let limit = percent(limit);
     (status, format!("{used} % used, limit {limit} %"))
 }
 

@@ -158,7 +158,8 @@ impl MemoryCheck {
         };
         let used = to_f64(used_bytes) / to_f64(limit_bytes);
         let (status, limit) = self.limits.judge(used);
-        let (used, limit) = (percent(used), percent(limit));
+        let used = percent(used);
+        let limit = percent(limit);
         let megabytes = to_f64(limit_bytes) / 1e6;
         let message =
             format!("memory of the {scope}: {used} % of {megabytes:.0} MB used, limit {limit} %");

@@ -23,7 +23,8 @@ pub(super) struct MountInfo<'a> {
 impl<'a> MountInfo<'a> {
     pub(super) fn parse(line: &'a str) -> Option<Self> {
         let (mount, file_system) = line.split_once(" - ")?;
-        let (mut mount, mut file_system) = (mount.split(' '), file_system.splitn(3, ' '));
+        let mut mount = mount.split(' ');
+        let mut file_system = file_system.splitn(3, ' ');
         Some(Self {
             id: mount.next()?.parse().ok()?,
             device: mount.nth(1)?,

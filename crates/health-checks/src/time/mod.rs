@@ -90,7 +90,9 @@ impl NtpDriftCheck {
 
     fn outcome(&self, results: Vec<(&str, Result<ClockSample, SntpError>)>) -> Outcome {
         let servers = results.len();
-        let (mut answers, mut failed, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+        let mut answers = Vec::new();
+        let mut failed = Vec::new();
+        let mut errors = Vec::new();
         for (server, result) in results {
             match result {
                 Ok(answer) => answers.push((server, answer)),

@@ -99,7 +99,8 @@ async fn query_address(address: SocketAddr, deadline: Instant) -> Result<ClockSa
     let socket = connect(address).await.map_err(SntpError::Unreachable)?;
     // Sent instead of the client's time, which another host could guess.
     let cookie = getrandom::u64().map_err(|error| SntpError::Unreachable(error.into()))?;
-    let (wall, begin) = (clock::wall(), clock::instant());
+    let wall = clock::wall();
+    let begin = clock::instant();
     let result = socket.send(&request(cookie)).await;
     result.map_err(SntpError::Unreachable)?;
     let sent = Timestamp::from_system_time(wall);
@@ -178,7 +179,9 @@ fn read(
         let bytes = packet.iter().skip(at).take(length);
         bytes.fold(0, |word, byte| word << 8 | u64::from(*byte))
     };
-    let (leap, version, mode) = (packet[0] >> 6, packet[0] >> 3 & 0b111, packet[0] & 0b111);
+    let leap = packet[0] >> 6;
+    let version = packet[0] >> 3 & 0b111;
+    let mode = packet[0] & 0b111;
     // Checked first, so that another host cannot forge a kiss code.
     if word(24, 8) != cookie || mode != SERVER_MODE || !(3..=4).contains(&version) {
         return Err(SntpError::UnrelatedPacket);
@@ -191,7 +194,8 @@ fn read(
             _ => SntpError::Unsynchronized,
         });
     }
-    let (receive, transmit) = (Timestamp(word(32, 8)), Timestamp(word(40, 8)));
+    let receive = Timestamp(word(32, 8));
+    let transmit = Timestamp(word(40, 8));
     if leap == ALARM || stratum >= UNSYNCHRONIZED || receive.0 == 0 || transmit.0 == 0 {
         return Err(SntpError::Unsynchronized);
     }

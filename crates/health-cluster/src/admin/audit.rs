@@ -36,7 +36,8 @@ impl AuditLog for Shared {
 
 /// Stores queued actions, and fetches the recent ones when a heartbeat announces a new entry.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let (mut fetched, mut is_failing) = (None, false);
+    let mut fetched = None;
+    let mut is_failing = false;
     loop {
         shared.admin.wake_audit.notified().await;
         if let Err(error) = flush(&shared).await {
@@ -88,7 +89,8 @@ async fn append(shared: &Shared, latest: &mut Option<u64>) -> Result<(), StoreEr
     let queued = shared.admin.actions().queued.clone();
     if let Some(signing_key) = shared.admin.keys.last().filter(|_| !queued.is_empty()) {
         let segment = chain::append(&mut segments, queued, signing_key);
-        let (version, entries) = (versions.get(&segment), segments.get(&segment));
+        let version = versions.get(&segment);
+        let entries = segments.get(&segment);
         store(shared).put(&key(segment), version, &entries).await?;
         *latest = Some(segment);
         acknowledge(shared, &segments);

@@ -72,7 +72,8 @@ impl AuditKey {
             what,
             result,
         } = &entry.action;
-        let (number, previous) = (entry.number, &entry.previous);
+        let number = entry.number;
+        let previous = &entry.previous;
         let signed = json!([number, previous, id, unix_ms, member, who, what, result]);
         self.sign(&signed.to_string())
     }
@@ -191,7 +192,8 @@ fn describe_unverifiable(entries: &[&Entry], keys: &[AuditKey]) -> Option<String
         .iter()
         .filter(|entry| entry.key(keys).is_none())
         .collect();
-    let (first, last) = (unknown.first()?.number, unknown.last()?.number);
+    let first = unknown.first()?.number;
+    let last = unknown.last()?.number;
     let members: BTreeSet<_> = unknown.iter().map(|entry| &*entry.action.member).collect();
     Some(format!(
         "{} of {} entries, from {first} to {last}, cannot be verified: they were changed, or written with a \
@@ -255,7 +257,8 @@ mod tests {
         fn at(log: &mut Segments, segment: u64) -> &mut Vec<Entry> {
             log.entry(segment).or_default()
         }
-        let (intact, keys) = (log(1110), [AuditKey::new(b"key")]);
+        let intact = log(1110);
+        let keys = [AuditKey::new(b"key")];
         let entries = verify(&intact, &keys, None).unwrap();
         assert_eq!((entries[0].number, entries.len()), (101, 1010));
         let head = entries[1009].head();
@@ -305,7 +308,8 @@ mod tests {
 
     #[test]
     fn entries_of_a_former_key_are_reported_and_hide_no_edit() {
-        let (mut log, keys) = (log(3), [b"key", b"new"].map(|secret| AuditKey::new(secret)));
+        let mut log = log(3);
+        let keys = [b"key", b"new"].map(|secret| AuditKey::new(secret));
         append(&mut log, vec![Action::default(); 2], &keys[1]);
         assert!(verify(&log, &keys, None).is_ok());
         let unverifiable = "3 of 5 entries, from 1 to 3, cannot be verified";
@@ -322,7 +326,8 @@ mod tests {
 
     #[test]
     fn every_retained_head_must_match() {
-        let (log, keys) = (log(1110), [AuditKey::new(b"key")]);
+        let log = log(1110);
+        let keys = [AuditKey::new(b"key")];
         let error = verify(&Segments::new(), &keys, Some("1:00")).unwrap_err();
         assert!(error.starts_with("entry 1 was removed"), "{error}");
         let latest = log[&22][9].head();

@@ -220,7 +220,8 @@ async fn change(
 async fn read_members(shared: &Shared) -> Result<Vec<Member>, String> {
     let heartbeats = store(shared).list(keys::MEMBERS).await;
     let heartbeats: Vec<Heartbeat> = heartbeats.map_err(store_failed)?;
-    let (me, now) = (shared.member(), shared.clock.now());
+    let me = shared.member();
+    let now = shared.clock.now();
     let state = shared.lock();
     let others = heartbeats
         .into_iter()

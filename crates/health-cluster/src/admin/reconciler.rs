@@ -98,7 +98,8 @@ pub(super) async fn synchronize(
     shared: &Shared,
     expired: &[(String, u64)],
 ) -> Result<DesiredState, StoreError> {
-    let (name, announced) = (&shared.me.name, announced(shared));
+    let name = &shared.me.name;
+    let announced = announced(shared);
     let own = shared.admin.applied().maintenance.clone();
     let merge = |desired: &mut DesiredState| {
         desired

@@ -73,7 +73,8 @@ impl BakePeriod {
     /// leaves its heartbeat behind, and the leader keeps it during a watch.
     /// So a restart hides no crash, and a deployment is not mistaken for one.
     pub(super) fn failure(&self, users: &[Process], crashed_from: Liveness) -> Option<String> {
-        let (mut live, mut crashed) = (Vec::new(), Vec::new());
+        let mut live = Vec::new();
+        let mut crashed = Vec::new();
         for Process { member, liveness } in users {
             if *liveness < crashed_from && !member.has_failed {
                 live.push(member);
@@ -121,7 +122,8 @@ pub(super) mod tests {
         let process = |text: &str| {
             let (incarnation, words) = text.split_once(':').unwrap_or((text, ""));
             let mut member = Member::missing(incarnation[..1].to_owned());
-            (member.incarnation, member.status) = (incarnation.to_owned(), CheckStatus::Healthy);
+            member.incarnation = incarnation.to_owned();
+            member.status = CheckStatus::Healthy;
             let mut liveness = Liveness::Fresh;
             for word in words.split_terminator(',') {
                 match word {

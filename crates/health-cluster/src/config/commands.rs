@@ -110,7 +110,8 @@ async fn get(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<Valu
 
 async fn history(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<Value, String> {
     let (records, document) = open(&shared, &name).await?;
-    let (latest, mut rows) = (document.active.version, Vec::new());
+    let latest = document.active.version;
+    let mut rows = Vec::new();
     for version in latest.saturating_sub(HISTORY - 1).max(1)..=latest {
         let found = records.find_version(&document, version).await;
         if let Some(found) = found.map_err(store_unavailable)? {
@@ -224,7 +225,8 @@ async fn open<'a>(
 
 /// Proposes a change, and waits for the decision and its effect. If this is cancelled, the leader still decides.
 async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<Value, String> {
-    let (shared, timings) = (records.shared, records.shared.timings);
+    let shared = records.shared;
+    let timings = records.shared.timings;
     proposal.id = format!("{}-{}", shared.me.incarnation, shared.next_heartbeat().beat);
     proposal.candidate.at_ms = shared.clock.unix_ms();
     proposal.absent = absent(&records.users());

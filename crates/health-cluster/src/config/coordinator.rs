@@ -73,7 +73,8 @@ impl Coordinator {
         records: DocumentRecords<'_>,
         revisions: BTreeSet<u64>,
     ) -> Result<(), StoreError> {
-        let (shared, cached) = (records.shared, records.cached().unwrap_or_default());
+        let shared = records.shared;
+        let cached = records.cached().unwrap_or_default();
         let (epoch, source, has_store) = {
             let state = shared.lock();
             let has_store = state.store_failure.is_none();
@@ -96,7 +97,8 @@ impl Coordinator {
             return Ok(());
         }
         let (version, mut document) = records.read().await?;
-        (self.epoch, self.revisions) = (epoch, revisions);
+        self.epoch = epoch;
+        self.revisions = revisions;
         if let Some((revision, result)) = self.unconfirmed.take()
             && revision == document.revision
         {
@@ -134,7 +136,8 @@ impl Coordinator {
         records: DocumentRecords<'_>,
         document: &mut Document,
     ) -> Result<Option<String>, StoreError> {
-        let (shared, now) = (records.shared, records.shared.clock.now());
+        let shared = records.shared;
+        let now = records.shared.clock.now();
         if self.vote.as_ref().map(|(id, _)| id) != document.pending_id() {
             self.vote = document.pending_id().map(|id| (id.clone(), now));
         }

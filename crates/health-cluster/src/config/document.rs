@@ -274,7 +274,8 @@ impl Proposal {
                 "the change cannot be watched, because {failure} already; wait, roll back, or set it without a watch"
             )));
         }
-        let (mut is_accepted, mut missing) = (false, Vec::new());
+        let mut is_accepted = false;
+        let mut missing = Vec::new();
         for Process { member, liveness } in evidence.users {
             let is_excused = match liveness {
                 Liveness::Fresh => false,
@@ -342,7 +343,8 @@ mod tests {
 
     #[test]
     fn a_change_needs_every_live_member_and_a_rollback_only_no_refusal() {
-        let (yes, abort) = (|| Some(Activate), |reason: &str| Some(Abort(reason.into())));
+        let yes = || Some(Activate);
+        let abort = |reason: &str| Some(Abort(reason.into()));
         let refused = || abort("refused by the member `b`: too low");
         for (text, is_vote_over, change, rollback) in [
             ("a:yes b:yes", false, yes(), yes()),
@@ -591,7 +593,8 @@ mod tests {
     fn the_version_orders_records_before_the_revision() {
         let ascending = [(1, 8), (1, 9), (2, 1)].map(|(version, revision)| {
             let mut document = Document::default();
-            (document.active.version, document.revision) = (version, revision);
+            document.active.version = version;
+            document.revision = revision;
             document
         });
         assert!(ascending.is_sorted_by(|a, b| b.is_newer_than(a) && !a.is_newer_than(b)));

@@ -27,7 +27,8 @@ impl DocumentRecords<'_> {
 
     /// The processes that use the document.
     pub(super) fn users(self) -> Vec<Process> {
-        let (shared, me) = (self.shared, self.shared.member());
+        let shared = self.shared;
+        let me = self.shared.member();
         let mut processes = shared.lock().member_list.processes(me, shared.clock.now());
         processes.retain(|process| process.member.config_version(self.name).is_some());
         processes
@@ -79,7 +80,8 @@ impl DocumentRecords<'_> {
 
     /// Copies the active version into the history, before a write that may replace it.
     pub(super) async fn archive(self, active: &DocumentVersion) -> Result<(), StoreError> {
-        let (store, key) = (self.store(), self.history_key(active.version));
+        let store = self.store();
+        let key = self.history_key(active.version);
         let version = store.version(&key).await?;
         store.put(&key, version.as_ref(), active).await.map(drop)
     }
@@ -90,7 +92,8 @@ impl DocumentRecords<'_> {
         document: &Document,
         version: u64,
     ) -> Result<Option<DocumentVersion>, StoreError> {
-        let (store, key) = (self.store(), self.history_key(version));
+        let store = self.store();
+        let key = self.history_key(version);
         let found = match version {
             0 => Some(DocumentVersion::default()),
             _ if version >= document.active.version => Some(document.active.clone()),

@@ -128,7 +128,8 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
         let failure = self.shared.lock().store_failure.clone();
         let now = self.shared.clock.now();
         let is_cut_off = failure.is_some_and(|failure| failure.reported_from <= now);
-        let (users, timings) = (self.records().users(), self.shared.timings);
+        let users = self.records().users();
+        let timings = self.shared.timings;
         let mut live = users.iter().filter(|user| user.liveness < Liveness::Silent);
         // The summary of a leader that has crashed is trusted for a lease.
         let has_evidence = now > self.started + timings.lease + timings.interval * 3;
@@ -161,7 +162,8 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
                 };
                 // The reason may quote the document, so only the log has it.
                 let error = self.shared.context.redaction.line(&reason);
-                let (context, document) = (&self.shared.context, &self.name);
+                let context = &self.shared.context;
+                let document = &self.name;
                 if !is_retry && context.check_is(&check_name(document), Some(status).into()) {
                     tracing::warn!(document, version, error, "cannot accept the active version");
                 }

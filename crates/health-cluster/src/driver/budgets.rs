@@ -71,7 +71,8 @@ impl<'a> Budgets<'a> {
         let Some(health) = self.shared.health.upgrade() else {
             return;
         };
-        let (report, mut checks) = (health.report(), lock(&self.checks));
+        let report = health.report();
+        let mut checks = lock(&self.checks);
         checks.retain(|name, _| report.check(name).is_some());
         let has_budget = |check: &&Arc<CheckState>| check.spec().budget().is_some();
         for check in report.checks.iter().filter(has_budget) {
@@ -89,7 +90,8 @@ impl<'a> Budgets<'a> {
         let Some(health) = self.shared.health.upgrade() else {
             return;
         };
-        let (now, timings) = (self.shared.clock.now(), self.shared.timings);
+        let now = self.shared.clock.now();
+        let timings = self.shared.timings;
         // In this time the others see the failure, run the same check, and publish the result.
         let interval = self.shared.lock().member_list.longest_interval();
         let mut grace = interval * 3 / 2;

@@ -52,7 +52,8 @@ impl<'a> Candidate<'a> {
 
 impl Callbacks for Candidate<'_> {
     fn candidacy(&mut self) -> Candidacy {
-        let (shared, now) = (self.shared, self.shared.clock.now());
+        let shared = self.shared;
+        let now = self.shared.clock.now();
         self.compare(now);
         let state = shared.lock();
         let summary = state

@@ -44,10 +44,12 @@ impl<'a> ClusterCheck<'a> {
         let job_problems = jobs
             .iter()
             .filter_map(|(name, job)| Some(format!("the job `{name}` {}", job.problem()?)));
-        let (mut state, now) = (self.shared.lock(), self.shared.clock.now());
+        let mut state = self.shared.lock();
+        let now = self.shared.clock.now();
         let (leader, epoch) = state.leader().unzip();
         if leader.is_some() {
-            (self.leader_known_at, self.failure) = (now, None);
+            self.leader_known_at = now;
+            self.failure = None;
         }
         let outcome = self.outcome(&state, job_problems, now);
         let is_logged = std::mem::replace(&mut self.status, outcome.status()) != outcome.status();
@@ -59,7 +61,8 @@ impl<'a> ClusterCheck<'a> {
         drop(state);
         let reported = Some((outcome.message().to_owned(), epoch));
         if self.reported != reported {
-            (self.reported, self.reported_at) = (reported, now);
+            self.reported = reported;
+            self.reported_at = now;
             self.reporter
                 .report(outcome.detail("leader", leader).detail("epoch", epoch));
         } else if now >= self.reported_at + self.shared.timings.lease {
@@ -103,7 +106,8 @@ impl<'a> ClusterCheck<'a> {
             ));
         }
         if let Some((peer, error)) = state.member_list.unreachable(now) {
-            let (name, address) = (&peer.id, peer.address.as_deref().unwrap_or("no address"));
+            let name = &peer.id;
+            let address = peer.address.as_deref().unwrap_or("no address");
             problems.push(format!(
                 "cannot reach the member `{name}` ({address}): {error}"
             ));

@@ -68,7 +68,8 @@ impl Heartbeats {
             }
             source
         };
-        let (mut summary, mut delete_refusal) = (None, None);
+        let mut summary = None;
+        let mut delete_refusal = None;
         if let Some(epoch) = shared.leadership.epoch()
             && source == Some(Source::Store)
         {
@@ -91,7 +92,8 @@ impl Heartbeats {
         shared: &Shared,
         me: &Heartbeat,
     ) -> Result<(), StoreError> {
-        let (store, key) = (&shared.store, shared.me.key());
+        let store = &shared.store;
+        let key = shared.me.key();
         let mut written = store.put(&key, self.version.as_ref(), me).await;
         // The response to an earlier write was lost, or the record was deleted.
         if matches!(written, Err(StoreError::Conflict)) {
@@ -114,7 +116,8 @@ impl Heartbeats {
             return Ok(None);
         }
         if !reads_all && shared.leadership.epoch().is_none() && self.fetch_summary(shared).await {
-            let (mut state, now) = (shared.lock(), shared.clock.now());
+            let mut state = shared.lock();
+            let now = shared.clock.now();
             state
                 .member_list
                 .observe_summary(&self.summary.members, now);
@@ -126,7 +129,8 @@ impl Heartbeats {
         if !heartbeats.iter().any(is_mine) {
             return Ok(None);
         }
-        let (mut state, now) = (shared.lock(), shared.clock.now());
+        let mut state = shared.lock();
+        let now = shared.clock.now();
         state.member_list.observe_store(heartbeats, now);
         Ok(Some(Source::Store))
     }
@@ -191,7 +195,8 @@ impl Heartbeats {
             }
             let write = shared.store.put(keys::SUMMARY, version.as_ref(), &summary);
             write.await.ok()?;
-            (self.summary, self.summary_age) = (summary, 0);
+            self.summary = summary;
+            self.summary_age = 0;
         }
         Some((epoch, self.summary.revision))
     }

@@ -15,7 +15,8 @@ pub(crate) fn observe(shared: &Shared) {
     let is_logger = cluster.leader.as_ref().or(first.map(|member| &member.id)) == Some(&cluster.id);
     let mut state = shared.lock();
     state.incidents.faults = faults;
-    let (members, now) = (&cluster.members, shared.clock.now());
+    let members = &cluster.members;
+    let now = shared.clock.now();
     let mut changes = state
         .incidents
         .observe(members, is_logger, now, clock::wall());
@@ -34,7 +35,8 @@ pub(crate) fn observe(shared: &Shared) {
     for change in changes {
         match change {
             IncidentChange::Begun(incident) => {
-                let (check, reason) = (incident.check, incident.message);
+                let check = incident.check;
+                let reason = incident.message;
                 let members = incident.members.join(", ");
                 tracing::warn!(check, reason, members, "opened an incident");
             }
@@ -67,7 +69,8 @@ fn log_silence(shared: &Shared, members: &[Member]) {
 }
 
 fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
-    let (state, now) = (&mut *shared.lock(), shared.clock.now());
+    let state = &mut *shared.lock();
+    let now = shared.clock.now();
     let mut faults = Vec::new();
     let mut add = |check, members, message| {
         faults.push(ClusterFault {
@@ -78,13 +81,15 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
     };
     if let Some(size) = shared.size {
         let members = state.member_list.seen(state.source, now);
-        let (seen, majority) = (members.len(), size / 2 + 1);
+        let seen = members.len();
+        let majority = size / 2 + 1;
         if seen < majority {
             let message = format!("sees {seen} of {size} members; a majority is {majority}");
             add(Incident::QUORUM, members, message);
         }
     }
-    let (leader, received) = (state.live_leader(now), state.member_list.received(now));
+    let leader = state.live_leader(now);
+    let received = state.member_list.received(now);
     let rivals = state
         .split_brain
         .observe(leader.as_ref(), received, shared.timings, now);
@@ -95,7 +100,8 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
     }
     if let Some(divergence) = &state.aggregates.divergence {
         let names: Vec<_> = divergence.members.iter().map(String::as_str).collect();
-        let (names, height) = (names.join(", "), divergence.height);
+        let names = names.join(", ");
+        let height = divergence.height;
         let message = format!("found diverged state on {names} at height {height}");
         add(Incident::DIGEST, divergence.members.clone(), message);
     }

@@ -59,10 +59,12 @@ mod tests {
             (("a", 1), ("a", 1), 137, false),
             (("b", 2), ("c", 3), 137, false),
         ] {
-            let (mut split_brain, ours) = (SplitBrain::default(), ("a".to_owned(), 1));
+            let mut split_brain = SplitBrain::default();
+            let ours = ("a".to_owned(), 1);
             let mut observe = |(name, epoch): (&str, u64), received, now| {
                 let mut peer = Heartbeat::default();
-                (peer.member.id, peer.leader) = ("peer".into(), Some((name.into(), epoch)));
+                peer.member.id = "peer".into();
+                peer.leader = Some((name.into(), epoch));
                 let peers = [(&peer, secs(received))].into_iter();
                 split_brain.observe(Some(&ours), peers, Timings::default(), secs(now))
             };

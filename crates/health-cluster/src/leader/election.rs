@@ -258,7 +258,8 @@ impl Election {
         };
         if lease_record.epoch > self.epoch {
             // A whole term may have passed between two reads.
-            (self.epoch, self.vacant_since) = (lease_record.epoch, None);
+            self.epoch = lease_record.epoch;
+            self.vacant_since = None;
         }
         self.beat = self.beat.max(lease_record.beat);
         self.longest_lease = self.longest_lease.max(lease_record.lease());
@@ -295,7 +296,8 @@ impl Election {
         }
         self.epoch = self.epoch.max(lease_record.epoch);
         self.record = Some((version, lease_record, now));
-        (self.vacant_since, self.lost_since) = (None, None);
+        self.vacant_since = None;
+        self.lost_since = None;
     }
 }
 

@@ -264,7 +264,8 @@ mod tests {
             cluster.expected.extend(is_expected.then(|| "a".to_owned()));
             for step in steps.split(", ") {
                 let words: Vec<_> = step.split(' ').collect();
-                let (member, leader) = (jobs(words[1]).unwrap(), jobs(words[2]));
+                let member = jobs(words[1]).unwrap();
+                let leader = jobs(words[2]);
                 let now = Duration::from_secs(words[0].parse().unwrap());
                 let grace = Duration::from_secs(10);
                 cluster.observe(&[("worker", &member)], leader.as_ref(), grace, now);

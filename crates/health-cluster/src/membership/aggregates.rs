@@ -60,8 +60,8 @@ mod tests {
         ] {
             let heartbeats = latencies.iter().map(|ms| {
                 let mut heartbeat = Heartbeat::default();
-                (heartbeat.member.ready, heartbeat.latency) =
-                    (true, Some(Duration::from_millis(*ms)));
+                heartbeat.member.ready = true;
+                heartbeat.latency = Some(Duration::from_millis(*ms));
                 heartbeat
             });
             let heartbeats: Vec<_> = heartbeats.collect();

@@ -117,14 +117,17 @@ impl Entry {
     }
 
     fn hear(&mut self, now: Duration) {
-        (self.heard, self.silence, self.absence) = (Some(now), Duration::ZERO, Duration::ZERO);
+        self.heard = Some(now);
+        self.silence = Duration::ZERO;
+        self.absence = Duration::ZERO;
     }
 
     fn receive(&mut self, heartbeat: Heartbeat, now: Duration) {
         self.hear(now);
         self.is_confirmed = true;
         if heartbeat.beat > self.heartbeat.beat {
-            (self.heartbeat, self.received) = (heartbeat, Some(now));
+            self.heartbeat = heartbeat;
+            self.received = Some(now);
         }
     }
 }
@@ -155,7 +158,8 @@ impl MemberList {
                 entry.silence += elapsed;
                 entry.absence += elapsed;
             } else {
-                (entry.stored_beat, entry.stored) = (heartbeat.beat, Some(now));
+                entry.stored_beat = heartbeat.beat;
+                entry.stored = Some(now);
                 entry.receive(heartbeat, now);
             }
             self.others.insert(id, entry);
@@ -175,7 +179,8 @@ impl MemberList {
         self.listed_at = None;
         let mut before = std::mem::take(&mut self.others);
         for summarized in summary {
-            let (heartbeat, is_silent) = (&summarized.heartbeat, summarized.is_silent);
+            let heartbeat = &summarized.heartbeat;
+            let is_silent = summarized.is_silent;
             let id = heartbeat.member.member_id();
             let mut entry = before
                 .remove(&id)
@@ -270,7 +275,8 @@ impl MemberList {
             member.seen = Some(now.saturating_sub(entry.heard.unwrap_or(entry.first_seen)));
             member.ready &= entry.is_confirmed;
             if self.is_silent(entry) {
-                (member.status, member.ready) = (CheckStatus::Unknown, false);
+                member.status = CheckStatus::Unknown;
+                member.ready = false;
             }
             member
         });
@@ -978,7 +984,8 @@ pub(crate) mod tests {
     #[test]
     #[cfg(feature = "admin")]
     fn a_record_that_the_summary_omits_is_no_evidence_of_a_running_member() {
-        let (mut member_list, b) = (member_list(), heartbeat("b", 1, true));
+        let mut member_list = member_list();
+        let b = heartbeat("b", 1, true);
         member_list.observe_store(Vec::new(), SECOND);
         assert!(member_list.is_alive(&b, SECOND), "it has just joined");
         member_list.observe_summary(&[], SECOND);
@@ -987,11 +994,9 @@ pub(crate) mod tests {
 
     #[test]
     fn a_member_that_restarts_while_the_store_is_down_stays_away() {
-        let (mut member_list, mut b, c) = (
-            member_list(),
-            heartbeat("b", 1, false),
-            heartbeat("c", 1, true),
-        );
+        let mut member_list = member_list();
+        let mut b = heartbeat("b", 1, false);
+        let c = heartbeat("c", 1, true);
         b.member.status = CheckStatus::Stopping;
         member_list.observe_store(vec![b.clone(), c.clone()], SECOND);
         for at in 2..700 {
@@ -1050,7 +1055,8 @@ pub(crate) mod tests {
     #[test]
     fn a_new_record_is_ready_at_once_only_if_it_has_just_appeared() {
         for (at, is_ready) in [(2, true), (3, false)] {
-            let (mut list, now) = (member_list(), SECOND * at);
+            let mut list = member_list();
+            let now = SECOND * at;
             list.observe_store(Vec::new(), Duration::ZERO);
             list.observe_store(vec![heartbeat("b", 1, true)], now);
             assert_eq!(list.members(Member::default(), now)[1].ready, is_ready);

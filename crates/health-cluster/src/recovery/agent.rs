@@ -46,7 +46,8 @@ impl Cluster {
             let mut was_lowered = false;
             loop {
                 let (stream, _) = listener::accept(&listener).await;
-                let (weight, now) = (current_weight(&shared), shared.clock.now());
+                let weight = current_weight(&shared);
+                let now = shared.clock.now();
                 let Ok(mut stream) = stream.into_std() else {
                     continue;
                 };
@@ -54,7 +55,8 @@ impl Cluster {
                 let _ = stream.write_all(format!("{weight}%\n").as_bytes());
                 // A weight that flaps must not flood the log.
                 if was_lowered != (weight < FULL_WEIGHT) && now >= next_log {
-                    (was_lowered, next_log) = (!was_lowered, now + Duration::from_secs(60));
+                    was_lowered = !was_lowered;
+                    next_log = now + Duration::from_secs(60);
                     tracing::info!(weight, "changed the weight for the load balancer");
                 }
             }

@@ -134,7 +134,8 @@ impl Runner {
     /// Updates the metric, and returns the symptom if this member should respond to it.
     #[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]
     fn observe(&self) -> Option<Symptom> {
-        let (shared, check) = (&self.shared, self.recovery.check.clone());
+        let shared = &self.shared;
+        let check = self.recovery.check.clone();
         let mut running = shared.cluster_state().members;
         running.retain(Member::is_present);
         let failing = running
@@ -159,7 +160,8 @@ impl Runner {
 
     /// Starts the cooldown if the action may run. Returns false during a cooldown, after a veto, or if the store fails.
     async fn acquire(&self, symptom: &Symptom) -> bool {
-        let (shared, recovery) = (&self.shared, &self.recovery);
+        let shared = &self.shared;
+        let recovery = &self.recovery;
         let now = self.unix_ms();
         let is_local = recovery.trigger == Trigger::Errors;
         let mode = if recovery.is_dry_run {
@@ -194,12 +196,14 @@ impl Runner {
 
     /// Unix time that never goes back, so that setting the clock back does not extend a cooldown.
     fn unix_ms(&self) -> u64 {
-        let (clock, (unix_ms, at)) = (&self.shared.clock, self.started);
+        let clock = &self.shared.clock;
+        let (unix_ms, at) = self.started;
         add(unix_ms, clock.now().saturating_sub(at)).max(clock.unix_ms())
     }
 
     async fn act(&self, symptom: Symptom) {
-        let (shared, recovery) = (&self.shared, &self.recovery);
+        let shared = &self.shared;
+        let recovery = &self.recovery;
         if recovery.is_dry_run {
             return self.record(&symptom, "dry run");
         }

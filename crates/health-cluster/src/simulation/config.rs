@@ -31,7 +31,8 @@ impl User {
     fn start(world: &Arc<World>, name: u64, faults: Faults, suspensions: Periods) -> Self {
         let (cluster, driver) = world.join(name, LEASE, faults);
         let applied = Arc::<Mutex<Vec<_>>>::default();
-        let (member, log) = (cluster.clone(), applied.clone());
+        let member = cluster.clone();
+        let log = applied.clone();
         let task = tokio::spawn(process(suspensions, async move {
             let validate = move |value: &u64| {
                 (name != 1 || !value.is_multiple_of(5))
@@ -75,16 +76,15 @@ impl User {
 
 /// Compares what the members applied with every write of the record. Returns the value of each version.
 fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
-    let (mut activated, mut document) = (BTreeMap::from([(0, 0)]), Document::default());
+    let mut activated = BTreeMap::from([(0, 0)]);
+    let mut document = Document::default();
     for value in world.writes(KEY) {
         document = serde_json::from_slice(&value).unwrap();
-        let (version, number) = (
-            document.active.version,
-            document
-                .active
-                .text()
-                .map_or(0, |text| text.parse().unwrap()),
-        );
+        let version = document.active.version;
+        let number = document
+            .active
+            .text()
+            .map_or(0, |text| text.parse().unwrap());
         assert_eq!(
             *activated.entry(version).or_insert(number),
             number,
@@ -128,7 +128,8 @@ fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
 
 /// The longest time without a heartbeat of member 1 in the store, before `number` was proposed.
 fn longest_silence_before(world: &World, number: u64) -> Duration {
-    let (mut longest, mut heard) = (Duration::ZERO, world.begin);
+    let mut longest = Duration::ZERO;
+    let mut heard = world.begin;
     for (key, value, at) in world.log.borrow().iter() {
         longest = longest.max(*at - heard);
         let record: Value = serde_json::from_slice(value).unwrap();

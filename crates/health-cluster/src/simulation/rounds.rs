@@ -43,9 +43,12 @@ fn start_member(world: &Arc<World>, name: u64, calls: &Calls) {
         ..Faults::default()
     };
     let (cluster, driver) = world.join(name, LEASE, faults);
-    let (suspensions, step_downs) = (periods(), periods());
+    let suspensions = periods();
+    let step_downs = periods();
     let job = Job::every("import", PERIOD, {
-        let (world, calls, suspensions) = (world.clone(), calls.clone(), suspensions.clone());
+        let world = world.clone();
+        let calls = calls.clone();
+        let suspensions = suspensions.clone();
         move |round| {
             let record = records(&world).pop().unwrap();
             assert!(

@@ -115,10 +115,8 @@ impl World {
 
     /// Up to `count` periods of up to `length` seconds, `within` these seconds of the run.
     pub(super) fn periods(&self, count: u64, length: u32, within: Range<u32>) -> Periods {
-        let (first, last) = (
-            self.begin + SECOND * within.start,
-            self.begin + SECOND * within.end,
-        );
+        let first = self.begin + SECOND * within.start;
+        let last = self.begin + SECOND * within.end;
         let periods = (0..self.below(count + 1)).map(|_| {
             let start = first + self.up_to(last - first);
             start..last.min(start + self.up_to(SECOND * length))
@@ -222,7 +220,9 @@ impl Store for Link {
         value: &[u8],
     ) -> Result<Version, StoreError> {
         if is_active(&self.faults.store_lossy) && self.world.below(20) == 0 {
-            let (key, expected, value) = (key.to_owned(), expected.cloned(), value.to_vec());
+            let key = key.to_owned();
+            let expected = expected.cloned();
+            let value = value.to_vec();
             let world = Arc::clone(&self.world);
             tokio::spawn(async move {
                 sleep(world.up_to(SECOND * 2)).await;

@@ -58,7 +58,8 @@ impl Check for Blocking {
             return overdue(*started);
         }
         let (sender, result) = oneshot::channel();
-        let (call, context) = (Arc::clone(&self.call), cx.clone());
+        let call = Arc::clone(&self.call);
+        let context = cx.clone();
         let run = move || {
             let outcome = catch(|| call(&context)).unwrap_or_else(|text| Outcome::panicked(&text));
             let _ = sender.send(outcome);

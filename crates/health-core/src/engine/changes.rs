@@ -46,7 +46,8 @@ impl Engine {
         let Some(check) = self.checks.get_mut(index) else {
             return;
         };
-        let (spec, cause) = (check.state.spec(), check.state.cause);
+        let spec = check.state.spec();
+        let cause = check.state.cause;
         let is_logged_by_owner =
             spec.logs_own_results && cause == Cause::Reported && spec.impact != Impact::Critical;
         match check_change(check, &self.node, now) {

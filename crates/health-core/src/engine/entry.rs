@@ -219,7 +219,8 @@ impl Entry {
         if !(self.is_reporter() && self.is_valid() && self.deadline == Moment::NEVER) {
             self.latest = None;
             self.hysteresis = Hysteresis::default();
-            (self.validity, self.deadline) = (Validity::GracePeriod, Moment::NEVER);
+            self.validity = Validity::GracePeriod;
+            self.deadline = Moment::NEVER;
         }
     }
 
@@ -278,7 +279,8 @@ impl Entry {
     /// Keeps the last report of a reporter valid forever.
     pub(super) fn freeze(&mut self) {
         if self.has_result() {
-            (self.validity, self.deadline) = (Validity::Valid, Moment::NEVER);
+            self.validity = Validity::Valid;
+            self.deadline = Moment::NEVER;
         }
     }
 
@@ -309,8 +311,10 @@ impl Entry {
             != (status, cause, counted, confirmation)
         {
             let state = Arc::make_mut(&mut self.state);
-            (state.status, state.cause) = (status, cause);
-            (state.enabled, state.counted) = (self.enabled, counted);
+            state.status = status;
+            state.cause = cause;
+            state.enabled = self.enabled;
+            state.counted = counted;
             state.confirmation = confirmation;
             if status != from {
                 state.since = now.wall;

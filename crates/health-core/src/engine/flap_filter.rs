@@ -52,7 +52,8 @@ impl<S: Copy + PartialEq> FlapFilter<S> {
                 1
             };
             self.untold = self.untold.saturating_add(1);
-            (self.present, self.changed_at) = (status, now);
+            self.present = status;
+            self.changed_at = now;
         }
         if now < self.due() {
             return None;
@@ -72,7 +73,8 @@ impl<S: Copy + PartialEq> FlapFilter<S> {
 
     /// Passes over a status that is not worth telling. The next one is compared with the status that was told last.
     pub(super) fn skip(&mut self) {
-        (self.present, self.untold) = (self.told, 0);
+        self.present = self.told;
+        self.untold = 0;
     }
 
     /// Ends the burst, so that untold changes are due at once.
@@ -88,7 +90,8 @@ mod tests {
     /// Observes one status per second: `.` repeats the last one, `?` is skipped, and `!` resets the filter. Returns
     /// what is told, as second, previous status, status and number of changes.
     fn told(statuses: &str) -> String {
-        let (mut filter, mut status) = (FlapFilter::new('h'), 'h');
+        let mut filter = FlapFilter::new('h');
+        let mut status = 'h';
         let mut lines = Vec::new();
         for (second, step) in (0..).zip(statuses.chars()) {
             match step {

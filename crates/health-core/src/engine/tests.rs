@@ -210,7 +210,8 @@ fn a_check_cannot_replace_a_reporter() {
 fn a_check_past_its_max_age_is_unknown_and_confirms_nothing() {
     let mut engine = started();
     let key = engine.add_check(spec("db", |spec| {
-        (spec.max_age, spec.thresholds.down) = (Some(secs(10)), 3);
+        spec.max_age = Some(secs(10));
+        spec.thresholds.down = 3;
     }));
     for (second, status) in [(0, Healthy), (5, Unhealthy)] {
         assert!(engine.starts_run(key, at(second)));
@@ -465,7 +466,8 @@ fn a_run_wakes_the_sweeper_if_its_deadline_is_the_earliest() {
     for (name, timeout, expected) in runs {
         let key = engine.add_check(spec(name, |spec| {
             // The deadline of the first result is later than that of any run.
-            (spec.timeout, spec.initial_delay) = (secs(timeout), secs(60));
+            spec.timeout = secs(timeout);
+            spec.initial_delay = secs(60);
         }));
         engine.start(at(0)).unwrap();
         let _next = engine.run_now(name).unwrap();

@@ -77,7 +77,9 @@ impl History {
     }
 
     pub(crate) fn push(&mut self, at: SystemTime, latency: Duration, outcome: &Outcome) {
-        let (status, cause, message) = (outcome.status, outcome.cause, outcome.message());
+        let status = outcome.status;
+        let cause = outcome.cause;
+        let message = outcome.message();
         let message = match self.entries.back() {
             // Equal messages in a row are one allocation.
             Some(last) if *last.message == *message => Arc::clone(&last.message),

@@ -273,7 +273,8 @@ mod tests {
         );
         let live = |impact| {
             let mut spec = Spec::new("loop");
-            (spec.impact, spec.probes) = (impact, Probes::default().with(Probe::Live));
+            spec.impact = impact;
+            spec.probes = Probes::default().with(Probe::Live);
             spec.impact_for(Probe::Live)
         };
         assert_eq!(live(N), Some(C), "its failure restarts the process");

@@ -68,7 +68,9 @@ fn read(path: &Path) -> (Vec<Operator>, Option<String>) {
 /// The operators of the valid lines, and the first problem. So a typo neither locks all operators out, nor keeps a
 /// revoked token valid. The problem quotes nothing, because any word may be a token.
 fn parse(text: &str) -> (Vec<Operator>, Option<String>) {
-    let (mut operators, mut problem, mut tokens) = (Vec::new(), None, BTreeSet::new());
+    let mut operators = Vec::new();
+    let mut problem = None;
+    let mut tokens = BTreeSet::new();
     for (index, line) in text.lines().enumerate() {
         let words = line
             .split_whitespace()

@@ -68,7 +68,8 @@ mod tests {
 
     #[test]
     fn repeated_refusals_are_coalesced() {
-        let (mut refusals, now) = (Refusals::default(), crate::clock::now());
+        let mut refusals = Refusals::default();
+        let now = crate::clock::now();
         let recorded: Vec<_> = (0..500).filter_map(|_| refusals.count(now)).collect();
         assert_eq!(recorded, [1, 10, 100]);
         assert_eq!(refusals.count(now + WINDOW), Some(501));
@@ -76,7 +77,8 @@ mod tests {
 
     #[test]
     fn all_refused_tokens_are_counted_and_few_are_logged() {
-        let (health, log) = (Health::new(), Log::up_to(tracing::Level::WARN));
+        let health = Health::new();
+        let log = Log::up_to(tracing::Level::WARN);
         let _capture = log.capture();
         for _ in 0..50 {
             RefusedTokens::attach(&health).count(crate::clock::now());

@@ -125,7 +125,8 @@ impl AdminService {
         if operator.role >= command.role() {
             return Ok(());
         }
-        let (who, what) = (&operator.name, command.name());
+        let who = &operator.name;
+        let what = command.name();
         let reason = format!(
             "`{what}` requires the role {}; {who} has the role {}",
             command.role().as_str(),

@@ -66,7 +66,8 @@ enum VerdictJson {
 }
 
 fn render_probe(probe: Probe, subject: &Subject<'_>) -> Vec<u8> {
-    let (passing, status) = (subject.passing, subject.status);
+    let passing = subject.passing;
+    let status = subject.status;
     let is_live = probe == Probe::Live;
     let shows_uptime = is_live && subject.message.is_some();
     json(&ProbeJson {

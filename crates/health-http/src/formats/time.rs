@@ -23,7 +23,9 @@ pub(crate) struct Uptime(pub(crate) Duration);
 impl fmt::Display for Uptime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.0.as_secs();
-        let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
+        let hours = seconds / 3600;
+        let minutes = seconds / 60 % 60;
+        let seconds = seconds % 60;
         match (hours, minutes) {
             (0, 0) => write!(f, "{seconds}s"),
             (0, _) => write!(f, "{minutes}m{seconds}s"),

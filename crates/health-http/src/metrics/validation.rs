@@ -25,7 +25,8 @@ pub(super) fn validate(
         }
     }
     for Metric { name, samples, .. } in merged.values_mut() {
-        let (count, mut seen) = (samples.len(), HashSet::new());
+        let count = samples.len();
+        let mut seen = HashSet::new();
         samples.retain(|sample| series_key(sample).is_some_and(|key| seen.insert(key)));
         if samples.len() < count {
             rejected.push(name);

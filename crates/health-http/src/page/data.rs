@@ -76,8 +76,10 @@ struct SectionJson<'a> {
 
 /// The data. If a time in milliseconds is given, only the checks that changed `after` it are included.
 pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
-    let (report, now) = (health.report(), unix_millis(clock::wall()));
-    let (timeline, sections) = (timeline(health), extension_sections(health));
+    let report = health.report();
+    let now = unix_millis(clock::wall());
+    let timeline = timeline(health);
+    let sections = extension_sections(health);
     // If the clock was set back, nothing would seem new.
     let after = after.filter(|after| *after <= now);
     let checks = report

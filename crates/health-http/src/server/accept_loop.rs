@@ -117,8 +117,9 @@ where
         self.shared.count(|counts| counts.accepted += 1);
         let state = Connection::new(&self.shared);
         let http = self.http.clone();
-        let (connection, service, transport) =
-            (state.clone(), self.service.clone(), self.transport.clone());
+        let connection = state.clone();
+        let service = self.service.clone();
+        let transport = self.transport.clone();
         let connection = async move {
             match transport.accept(socket).await {
                 Ok(socket) => connection.serve(socket, http, service).await,
@@ -176,7 +177,8 @@ where
     fn sweep(&mut self) {
         self.reap();
         let now = clock::now();
-        let (shared, closing) = (&self.shared, self.closing);
+        let shared = &self.shared;
+        let closing = self.closing;
         self.open.retain_mut(|connection| {
             let timeout = connection.state.timeout(now, closing);
             let was_overdue = std::mem::replace(&mut connection.is_overdue, timeout.is_some());

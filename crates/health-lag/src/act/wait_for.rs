@@ -156,7 +156,8 @@ impl Follower {
             }
             return Err(WaitError::NoPositions(status.follower));
         };
-        let (wanted, actual) = (*position.epoch.get_or_insert(last.epoch), last.epoch);
+        let wanted = *position.epoch.get_or_insert(last.epoch);
+        let actual = last.epoch;
         if wanted != actual {
             return Err(WaitError::Unavailable(format!(
                 "{name} is in epoch {actual}, but the position is from epoch {wanted}"

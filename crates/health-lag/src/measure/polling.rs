@@ -221,7 +221,8 @@ impl Poller {
             let result = self.report_outage_during(poll, &state, first_poll).await;
             let end = clock::instant();
             state.polls += 1;
-            let (interval, latency) = (self.interval, end - begin);
+            let interval = self.interval;
+            let latency = end - begin;
             self.followers.timing = PollTiming { interval, started };
             match result {
                 Ok(readings) => {

@@ -356,7 +356,8 @@ mod tests {
             let mut cluster = Cluster::default();
             cluster.measure(0, 0, Sample::new(0, 0));
             cluster.measure(0, 1, Sample::new(1_000, 0));
-            let (sample, end) = (Sample::new(position, 0), ms(2_000 + took));
+            let sample = Sample::new(position, 0);
+            let end = ms(2_000 + took);
             let measured = cluster
                 .leader
                 .measure(&mut None, &sample, Started::At(at(2)), end);

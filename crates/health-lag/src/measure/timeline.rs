@@ -268,7 +268,8 @@ mod tests {
             let mut timeline = PositionTimeline::default();
             let mut observed = vec![(0_u64, 0_u64)];
             timeline.observe(0, Duration::ZERO);
-            let (mut time, mut position) = (0, 0);
+            let mut time = 0;
+            let mut position = 0;
             for (pause, grown, kind) in steps {
                 time += pause * scale;
                 position += if kind < 3 { 0 } else { grown };

@@ -73,7 +73,8 @@ impl FollowerStatus {
     /// `Display` prints the same after the follower's name.
     pub fn explain(&self) -> String {
         let has = |condition| self.conditions.contains(condition);
-        let (because, silence) = (self.because(), DisplayDuration(self.silence));
+        let because = self.because();
+        let silence = DisplayDuration(self.silence);
         if self.samples == 0 && has(Condition::NoData) {
             return format!("no sample yet after {silence}{because}");
         } else if self.samples == 0 {
@@ -183,7 +184,8 @@ pub(crate) fn firing(
     status: &FollowerStatus,
     policy: &LagPolicy,
 ) -> String {
-    let (distance, critical) = (status.distance(), DisplayDuration(status.critical));
+    let distance = status.distance();
+    let critical = DisplayDuration(status.critical);
     let silence = DisplayDuration(status.silence);
     let standstill = DisplayDuration(status.no_progress.unwrap_or_default());
     let problem = match kind {
@@ -208,8 +210,10 @@ fn over_limit(level: Level, status: &FollowerStatus, policy: &LagPolicy) -> Stri
         Level::Critical => (policy.critical, policy.critical_backlog),
         Level::Warning | Level::Normal => (policy.warning, policy.warning_backlog),
     };
-    let (level, lag) = (level.as_str(), status.lag_duration().unwrap_or_default());
-    let (distance, shown_limit) = (status.distance(), DisplayDuration(limit));
+    let level = level.as_str();
+    let lag = status.lag_duration().unwrap_or_default();
+    let distance = status.distance();
+    let shown_limit = DisplayDuration(limit);
     match status.backlog.zip(backlog_limit) {
         Some((backlog, most)) if to_f64(backlog) / to_f64(most) > lag.div_duration_f64(limit) => {
             format!("has a backlog of {backlog} ({level} at {most})")
@@ -245,7 +249,8 @@ pub(crate) fn resolved(kind: AlertKind, status: &FollowerStatus) -> String {
 
 /// The message of an alert that ends because its follower has left the monitor.
 pub(crate) fn left(kind: AlertKind, status: &FollowerStatus) -> String {
-    let (follower, kind) = (&status.follower, kind.as_str());
+    let follower = &status.follower;
+    let kind = kind.as_str();
     format!("{follower} is no longer monitored, so its `{kind}` alert has ended")
 }
 

@@ -117,7 +117,8 @@ impl FollowerStatus {
         policy: &LagPolicy,
     ) -> Self {
         let state = tracker.state.state();
-        let (last, rates) = (tracker.last, tracker.rates());
+        let last = tracker.last;
+        let rates = tracker.rates();
         let since = |at: Duration| now.saturating_sub(at);
         let backlog = last.map(|last| last.backlog);
         let reached = |limit: Option<u64>| limit.filter(|_| backlog >= limit);

@@ -319,7 +319,8 @@ impl FollowerTracker {
     }
 
     fn update_alerts(&mut self, from: FollowerState, now: Duration, policy: &LagPolicy) -> Changes {
-        let (to, last_sample) = (self.state.state(), self.state.last_sample());
+        let to = self.state.state();
+        let last_sample = self.state.last_sample();
         let mut alerts = [None; AlertKind::ALL.len()];
         let states = AlertKind::ALL.iter().zip(&mut self.alerts);
         for ((&kind, state), report) in states.zip(&mut alerts) {
@@ -410,7 +411,8 @@ mod tests {
 
     fn track(measurements: impl IntoIterator<Item = (u64, Measurement)>) -> FollowerTracker {
         let mut tracker = FollowerTracker::new(Duration::ZERO);
-        let (mut leader, policy) = (Leader::default(), LagPolicy::default());
+        let mut leader = Leader::default();
+        let policy = LagPolicy::default();
         for (second, measurement) in measurements {
             let at = secs(second);
             tracker.observe(Started::At(at), at, &measurement, &mut leader, &policy);

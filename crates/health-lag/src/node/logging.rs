@@ -58,7 +58,8 @@ impl AlertLogger {
 
     fn write_line(&mut self, alert: &Alert) {
         self.written += 1;
-        let (kind, message) = (alert.kind.as_str(), self.redaction.line(&alert.message));
+        let kind = alert.kind.as_str();
+        let message = self.redaction.line(&alert.message);
         match (alert.event, alert.level) {
             (AlertEvent::Firing, Level::Critical) => tracing::error!(alert = kind, "{message}"),
             (AlertEvent::Firing, _) => tracing::warn!(alert = kind, "{message}"),

@@ -144,9 +144,11 @@ fn totals(monitor: &LagMonitor, not_shown: usize) -> Vec<Metric> {
 }
 
 fn sources(monitor: &LagMonitor) -> [Metric; 2] {
-    let (mut up, mut missing) = (BTreeMap::new(), BTreeMap::new());
+    let mut up = BTreeMap::new();
+    let mut missing = BTreeMap::new();
     for source in monitor.sources() {
-        let (leader, state) = ([source.leader], source.state.borrow());
+        let leader = [source.leader];
+        let state = source.state.borrow();
         *up.entry(leader.clone()).or_insert(true) &= state.polls > 0 && state.error.is_none();
         *missing.entry(leader).or_insert(0.0) += to_f64(state.missing as u64);
     }

@@ -137,7 +137,8 @@ impl Trend {
         let shortest = SHORT_PAUSE * self.tolerance;
         self.stop
             .observe(is_still.then_some(previous.0), time, lag, shortest);
-        (self.time, self.lag) = (time, lag);
+        self.time = time;
+        self.lag = lag;
         // Many samples within a second show little more than one.
         let weight = (time - previous.0).min(1.0);
 
@@ -443,7 +444,8 @@ mod tests {
         ] {
             let mut trend = trend_of(interval, 0.25, [10.0; 20]);
             for residual in residuals {
-                let (time, line) = (trend.time + interval, trend.line);
+                let time = trend.time + interval;
+                let line = trend.line;
                 trend.observe(
                     time,
                     line.at(time) + residual * line.error_at(time, 0.25),

@@ -43,7 +43,8 @@ impl LinearRegression {
         let decay = (MAX_WEIGHT / (self.weight + weight)).min(1.0);
         self.weight = self.weight * decay + weight;
         let share = weight / self.weight;
-        let (from_time, from_lag) = (time - self.time, lag - self.lag);
+        let from_time = time - self.time;
+        let from_lag = lag - self.lag;
         self.time += share * from_time;
         self.lag += share * from_lag;
         let rest = weight * (1.0 - share);
@@ -105,7 +106,9 @@ mod tests {
             let sum = |term: &dyn Fn(f64, f64) -> f64| -> f64 {
                 samples.iter().map(|&(t, y, w)| w * term(t, y)).sum()
             };
-            let (total, times, lags) = (sum(&|_, _| 1.0), sum(&|t, _| t), sum(&|_, y| y));
+            let total = sum(&|_, _| 1.0);
+            let times = sum(&|t, _| t);
+            let lags = sum(&|_, y| y);
             let spread = sum(&|t, _| t * t) - times * times / total + 0.25;
             let slope = (sum(&|t, y| t * y) - times * lags / total) / spread;
             let intercept = (lags - slope * times) / total;

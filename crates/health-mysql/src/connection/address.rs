@@ -81,7 +81,8 @@ fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidSettings> {
     // Otherwise the client moves to a local socket with the path that the server reports, which has no TLS.
     for_client.clear().append_pair("prefer_socket", "false");
     let mut tls = TlsSettings::default();
-    let (mut requires_ssl, mut verification) = (false, Mode::VerifyIdentity);
+    let mut requires_ssl = false;
+    let mut verification = Mode::VerifyIdentity;
     let mut needs_root = false;
     for (name, value) in parameters {
         // Clients spell the same names in several ways.

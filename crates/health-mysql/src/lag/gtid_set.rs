@@ -116,7 +116,8 @@ fn tag(text: &str) -> Option<String> {
 /// `7` or `1-5`.
 fn range(text: &str) -> Option<(u64, u64)> {
     let (from, to) = text.split_once('-').unwrap_or((text, text));
-    let (from, to) = (number(from)?, number(to)?);
+    let from = number(from)?;
+    let to = number(to)?;
     (1 <= from && from <= to && to <= MAX_TRANSACTION).then_some((from, to))
 }
 
@@ -260,7 +261,8 @@ mod tests {
             // The leader was reset.
             ("A:1-3", "A:1-100", (3, 3)),
         ] {
-            let (leader, follower) = (set(leader), set(follower));
+            let leader = set(leader);
+            let follower = set(follower);
             let found = (leader.count(), follower.count_in(&leader));
             assert_eq!(found, positions, "{leader:?} {follower:?}");
         }
@@ -288,7 +290,8 @@ mod tests {
             theirs in proptest::collection::btree_set(1_u64..60, 0..40),
         ) {
             let read = |plain: &Plain| GtidSet::parse(&printed(plain)).unwrap();
-            let (a, b) = (read(&mine), read(&theirs));
+            let a = read(&mine);
+            let b = read(&theirs);
             prop_assert_eq!(a.count(), mine.len() as u64);
             prop_assert_eq!(a.count_in(&b), mine.intersection(&theirs).count() as u64);
             prop_assert_eq!(a.union(&b), read(&mine.union(&theirs).copied().collect()));

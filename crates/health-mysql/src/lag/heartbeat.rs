@@ -145,7 +145,8 @@ impl MysqlHeartbeat {
                 "the primary is read-only, and no heartbeat is written",
             ));
         };
-        let (last, now) = (written.unwrap_or(0), server::now());
+        let last = written.unwrap_or(0);
+        let now = server::now();
         let previous = previous.filter(|seen| seen.primary_id == primary.id);
         let unchanged = previous.filter(|seen| seen.last == last);
         let seen = Seen {

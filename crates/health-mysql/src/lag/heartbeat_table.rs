@@ -85,7 +85,8 @@ impl HeartbeatTable {
             last.unwrap_or(0).saturating_add(1)
         );
         let answer = query(primary, &next).await?;
-        let (text, next): (String, u64) = (value(&answer, 0)?, value(&answer, 1)?);
+        let text: String = value(&answer, 0)?;
+        let next: u64 = value(&answer, 1)?;
         let is_time = |c: u8| c.is_ascii_digit() || b"-T:.".contains(&c);
         if !text.bytes().all(is_time) {
             return Err(unexpected_answer());

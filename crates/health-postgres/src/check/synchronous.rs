@@ -67,7 +67,8 @@ fn has_quorum(setting: &str, standbys: &[TextRow]) -> bool {
 /// Parses `[FIRST | ANY] 2 (a, "b")` or `a, b` into the required number and the names. The server has validated it.
 fn parse(setting: &str) -> (usize, Vec<String>) {
     let mut required = usize::from(!setting.trim().is_empty());
-    let (mut names, mut word) = (Vec::new(), String::new());
+    let mut names = Vec::new();
+    let mut word = String::new();
     let mut is_quoted = false;
     let mut characters = setting.chars().peekable();
     while let Some(character) = characters.next() {

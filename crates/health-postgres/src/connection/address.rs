@@ -96,7 +96,8 @@ impl TlsSettings {
         };
         if let Some(certificate) = &self.certificate {
             let key = self.key.as_ref().unwrap_or(certificate);
-            let (certificate, key) = (read("sslcert", certificate)?, read("sslkey", key)?);
+            let certificate = read("sslcert", certificate)?;
+            let key = read("sslkey", key)?;
             tls = tls.client_certificate(ClientCertificate::from_pem(certificate, key)?);
         }
         let mut config = tls.client_config()?;
@@ -125,8 +126,12 @@ pub(super) fn parse(
         let value = variable(variable_name).filter(|value| !value.is_empty())?;
         Some(((*name).to_owned(), value))
     });
-    let (mut mode, mut root, mut certificate, mut key) = (None, None, None, None);
-    let (mut requires_tls, mut sends_host_name) = (false, true);
+    let mut mode = None;
+    let mut root = None;
+    let mut certificate = None;
+    let mut key = None;
+    let mut requires_tls = false;
+    let mut sends_host_name = true;
     // A later value replaces an earlier one. The client would add a second host or port instead.
     let mut for_client = BTreeMap::from([("port".to_owned(), "5432".to_owned())]);
     for (name, value) in defaults.chain(parameters) {
@@ -202,7 +207,8 @@ fn take_role(parameters: &mut BTreeMap<String, String>) -> Role {
 }
 
 fn client_config(parameters: BTreeMap<String, String>) -> Result<Config, InvalidSettings> {
-    let (mut keywords, mut settings) = (String::new(), String::new());
+    let mut keywords = String::new();
+    let mut settings = String::new();
     for (name, value) in parameters {
         let value = value.replace('\\', r"\\");
         // sqlx has `options[search_path]=shop` for `options=-c search_path=shop`.
@@ -260,7 +266,8 @@ fn split_url(url: &str) -> Option<Vec<Parameter>> {
         Some((host.trim_matches(['[', ']']), port))
     });
     let (hosts, ports): (Vec<_>, Vec<_>) = servers.collect::<Option<_>>()?;
-    let (hosts, ports) = (hosts.join(","), ports.join(","));
+    let hosts = hosts.join(",");
+    let ports = ports.join(",");
     let mut parameters = vec![
         ("user", user),
         ("password", password),

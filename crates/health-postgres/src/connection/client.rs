@@ -38,7 +38,8 @@ struct SharedClient {
 impl Executor for SharedClient {
     async fn query(&self, sql: &str, _: Target, deadline: Instant) -> Response {
         within(deadline, Stage::Query, self.in_flight.wait()).await?;
-        let (client, sql) = (self.client.clone(), sql.to_owned());
+        let client = self.client.clone();
+        let sql = sql.to_owned();
         let query = Box::pin(async move { simple_query(&client, &sql).await });
         let result = within(deadline, Stage::Query, self.in_flight.run(query)).await?;
         result.map_err(server_error)

@@ -114,7 +114,9 @@ fn parse_row(text: &str) -> Option<TextRow> {
         .strip_suffix(')')?
         .chars()
         .peekable();
-    let (mut row, mut column, mut in_quotes) = (TextRow::new(), None::<String>, false);
+    let mut row = TextRow::new();
+    let mut column = None::<String>;
+    let mut in_quotes = false;
     while let Some(c) = chars.next() {
         if c == ',' && !in_quotes {
             row.push(take(&mut column));

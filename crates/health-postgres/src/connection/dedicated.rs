@@ -134,7 +134,8 @@ impl Slot {
         if let Some(session) = self.idle.take().filter(|session| !session.has_ended()) {
             return Ok(session);
         }
-        let (connector, missed_target) = (Arc::clone(connector), self.missed_target);
+        let connector = Arc::clone(connector);
+        let missed_target = self.missed_target;
         self.connecting.spawn(async move {
             if missed_target {
                 sleep(RECONNECT_DELAY).await;

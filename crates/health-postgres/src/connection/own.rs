@@ -362,7 +362,8 @@ impl<C: TlsConnect<Socket>> TlsConnect<Socket> for TlsObserver<C> {
 
 /// Splits a configuration with several hosts, so that a name is resolved only when its host is tried.
 fn split_by_host(config: &Config) -> Result<Vec<Config>, InvalidSettings> {
-    let (hosts, addresses) = (config.get_hosts(), config.get_hostaddrs());
+    let hosts = config.get_hosts();
+    let addresses = config.get_hostaddrs();
     let ports = config.get_ports();
     let count = hosts.len().max(addresses.len());
     let problem = if count == 0 {

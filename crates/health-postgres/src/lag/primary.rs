@@ -173,7 +173,9 @@ impl PostgresPrimary {
     }
 
     fn name<'a>(&self, row: &'a TextRow) -> Result<&'a str, SourceError> {
-        let (application, slot, address) = (text(row, 0)?, text(row, 1)?, text(row, 2)?);
+        let application = text(row, 0)?;
+        let slot = text(row, 1)?;
+        let address = text(row, 2)?;
         let preferred = match self.named_by {
             NamedBy::ApplicationName => application,
             NamedBy::Slot => slot,

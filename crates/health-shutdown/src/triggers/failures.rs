@@ -170,7 +170,8 @@ mod tests {
     fn due_at(policy: CriticalPolicy, results: &str) -> Option<usize> {
         let start = clock::instant();
         let mut failures = FailureTracker::new(policy, 0.5, start);
-        let (mut runs, mut last_success) = (0, None);
+        let mut runs = 0;
+        let mut last_success = None;
         results.chars().enumerate().position(|(second, result)| {
             let now = start + secs(second as u64);
             match result {

@@ -34,7 +34,8 @@ pub(crate) fn install_hook(shutdown: &Arc<Inner>) {
 /// is not read. The thread that receives signals must be free for the next signal.
 pub(crate) fn begin_on_thread(shutdown: &Arc<Inner>, reason: Reason) {
     let begin = {
-        let (shutdown, reason) = (Arc::clone(shutdown), reason.clone());
+        let shutdown = Arc::clone(shutdown);
+        let reason = reason.clone();
         move || shutdown.begin(reason)
     };
     if spawn_thread("shutdown-begin", begin).is_err() {

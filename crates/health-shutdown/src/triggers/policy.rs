@@ -158,7 +158,8 @@ impl CriticalPolicy {
     }
 
     pub(super) fn covers(&self, check: &CheckState) -> bool {
-        let (spec, name) = (check.spec(), check.name());
+        let spec = check.spec();
+        let name = check.name();
         let is_included = self.only.as_ref().is_none_or(|only| only.contains(name));
         let is_excluded = self.except.contains(name);
         spec.impact() == Impact::Critical && spec.allows_restart() && is_included && !is_excluded

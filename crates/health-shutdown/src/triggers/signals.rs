@@ -257,7 +257,8 @@ impl Listener {
 }
 
 fn force_exit(signal: Signal, why: &str) -> ! {
-    let (name, code) = (signal.name(), signal.exit_code());
+    let name = signal.name();
+    let code = signal.exit_code();
     output::print(&format!("exiting with code {code}: received {name}; {why}"));
     watchdog::exit(code)
 }

@@ -82,7 +82,8 @@ where
             .worker(Some(shutdown.announced.subscribe()))
     };
     let work = work(worker());
-    let (startup, mut worker) = (lock(&shutdown.startup).clone(), worker());
+    let startup = lock(&shutdown.startup).clone();
+    let mut worker = worker();
     let work = async move {
         if let Some(startup) = startup
             && !startup.is_cancelled()
@@ -95,7 +96,8 @@ where
     let task = AbortOnDropHandle::new(runtime.spawn(Arc::clone(&supervisor).run(work)));
     let running = task.abort_handle();
     let watch = {
-        let (supervisor, task) = (Arc::clone(&supervisor), running.clone());
+        let supervisor = Arc::clone(&supervisor);
+        let task = running.clone();
         move || supervisor.watch(&task)
     };
     spawn_thread("worker-watchdog", watch).map_err(Error::Watchdog)?;

@@ -126,7 +126,8 @@ impl Schedule {
         self.time_out_runs();
         self.update_lifecycle();
         let result = step(&mut self.engine, now);
-        let (from, to) = (self.verdicts.lifecycle, self.engine.verdicts().lifecycle);
+        let from = self.verdicts.lifecycle;
+        let to = self.engine.verdicts().lifecycle;
         assert!(from <= to, "the lifecycle went back from {from} to {to}");
         self.verdicts = Arc::clone(self.engine.verdicts());
         assert!(self.now < self.verdicts.valid_until, "expired verdicts");
@@ -270,7 +271,8 @@ impl Schedule {
         } else {
             // A reporter has no thresholds, and its heartbeat also limits the wait for its first report.
             spec.thresholds = Thresholds::default();
-            (spec.initial_delay, spec.jitter) = (Duration::ZERO, Duration::ZERO);
+            spec.initial_delay = Duration::ZERO;
+            spec.jitter = Duration::ZERO;
             spec.timeout = spec.max_age.unwrap_or(spec.timeout);
             let registered = self.step(|engine, now| engine.register_reporter(spec.clone(), now));
             if let Ok(key) = registered {
@@ -330,7 +332,8 @@ impl Schedule {
     }
 
     fn toggle(&mut self) {
-        let (name, enabled) = (pick(&mut self.random, &NAMES), self.random.bool());
+        let name = pick(&mut self.random, &NAMES);
+        let enabled = self.random.bool();
         let _ = self.step(|engine, now| engine.set_enabled(name, enabled, now));
         let check = self.checks.get_mut(name);
         let Some(check) = check.filter(|check| check.enabled != enabled) else {
@@ -451,7 +454,8 @@ impl Schedule {
     }
 
     fn spec(&mut self) -> (&'static str, Spec) {
-        let (random, unit) = (&mut self.random, self.unit);
+        let random = &mut self.random;
+        let unit = self.unit;
         let name = pick(random, &NAMES);
         let mut spec = Spec::new(name);
         spec.interval = unit * random.u32(1..=20);

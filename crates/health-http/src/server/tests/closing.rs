@@ -15,7 +15,8 @@ fn a_request_in_flight_finishes_and_its_response_says_close() {
     let mut client = server.client();
     client.request("/hold");
     until("the request", || server.service.requests() == 1);
-    let (release, address) = (server.service.release.clone(), server.address);
+    let release = server.service.release.clone();
+    let address = server.address;
     let closing = std::thread::spawn(|| server.close());
     until("a closed port", || TcpStream::connect(address).is_err());
     release.add_permits(1);

@@ -91,7 +91,9 @@ fn evictions_are_counted() {
     assert_eq!(idle.get("/live").status, 200);
     let mut first = node.connect();
     assert_values(&scrape(&mut first), &[("connections_evicted_total", 1.0)]);
-    let (mut last, mut series, mut scrapes) = (node.connect(), Series::new(), 0.0);
+    let mut last = node.connect();
+    let mut series = Series::new();
+    let mut scrapes = 0.0;
     until("the end of the evicted connection's task", || {
         series = scrape(&mut last);
         scrapes += 1.0;

@@ -74,7 +74,8 @@ impl Window {
 
     /// Adds a sample, unless it is known. `written` batches had ended when it was taken.
     pub(super) fn observe(&mut self, progress: Progress, written: u64, now: Duration) {
-        let (last, at) = (self.last, progress.at);
+        let last = self.last;
+        let at = progress.at;
         if at <= last.at {
             return;
         }
@@ -194,7 +195,8 @@ mod tests {
 
     /// How many batches may start after these samples.
     fn room(steps: &[Step]) -> usize {
-        let (window, written) = (window(steps), steps[steps.len() - 1].2);
+        let window = window(steps);
+        let written = steps[steps.len() - 1].2;
         (written..1_000)
             .filter(|batch| window.has_room(*batch))
             .count()

@@ -206,7 +206,8 @@ impl PolledFollowers {
             tracing::warn!(leader = %self.leader, "{}", unmonitored(refused));
         }
         if let Some((position, epoch)) = readings.leader {
-            (state.leader_position, state.epoch) = (Some(position), Some(epoch));
+            state.leader_position = Some(position);
+            state.epoch = Some(epoch);
             self.push_leader(position, epoch);
         }
     }
@@ -243,7 +244,8 @@ impl PolledFollowers {
             self.headcount.join(known.follower.name());
         }
         known.connections = readings.len();
-        let (follower, reading) = (&known.follower, worst(name, readings));
+        let follower = &known.follower;
+        let reading = worst(name, readings);
         follower.describe_poll(self.timing, reading.remark.as_deref());
         match &reading.sample {
             // A follower that the service has just unregistered returns with the next poll.
@@ -428,7 +430,8 @@ mod tests {
 
     #[test]
     fn the_worst_reading_of_a_name_counts() {
-        let (slow, fast) = (Sample::new(100, 10), Sample::new(100, 90));
+        let slow = Sample::new(100, 10);
+        let fast = Sample::new(100, 90);
         for (other, expected) in [
             (Some(fast), Some(slow)),
             (Some(fast.stopped(true)), Some(fast.stopped(true))),

@@ -73,7 +73,8 @@ impl Headcount {
     }
 
     pub(super) fn message(&self) -> String {
-        let (listed, required) = (self.listed, self.required);
+        let listed = self.listed;
+        let required = self.required;
         let names: Vec<_> = self.left.iter().map(String::as_str).collect();
         let left = match names.join(", ") {
             names if names.is_empty() => names,

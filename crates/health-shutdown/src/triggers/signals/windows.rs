@@ -15,8 +15,10 @@ pub(super) fn install_handlers(_signals: &Signals) -> io::Result<()> {
     if IS_INSTALLED.load(Ordering::Relaxed) {
         return Ok(());
     }
-    let (mut ctrl_c, mut ctrl_break) = (windows::ctrl_c()?, windows::ctrl_break()?);
-    let (mut close, mut logoff) = (windows::ctrl_close()?, windows::ctrl_logoff()?);
+    let mut ctrl_c = windows::ctrl_c()?;
+    let mut ctrl_break = windows::ctrl_break()?;
+    let mut close = windows::ctrl_close()?;
+    let mut logoff = windows::ctrl_logoff()?;
     let mut system_shutdown = windows::ctrl_shutdown()?;
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     let receive = async move {

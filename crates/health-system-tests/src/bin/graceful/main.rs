@@ -46,7 +46,8 @@ async fn run(flags: &Flags) -> Result<ExitCode, Box<dyn Error>> {
         .bind(flags.health.as_str())?
         .serve()?;
     let listener = TcpListener::bind(&flags.listen).await?;
-    let (at, health_address) = (listener.local_addr()?, endpoint.local_addr());
+    let at = listener.local_addr()?;
+    let health_address = endpoint.local_addr();
     print(format!(
         "health on http://{health_address}\nlistening on http://{at}\n"
     ));

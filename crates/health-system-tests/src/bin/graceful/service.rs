@@ -83,9 +83,11 @@ async fn serve(
             tokio::time::sleep(REQUEST).await;
             continue;
         };
-        let (queue, shutdown) = (Arc::clone(&queue), shutdown.clone());
+        let queue = Arc::clone(&queue);
+        let shutdown = shutdown.clone();
         let answer = service_fn(move |_| {
-            let (queue, shutdown) = (Arc::clone(&queue), shutdown.clone());
+            let queue = Arc::clone(&queue);
+            let shutdown = shutdown.clone();
             async move {
                 tokio::time::sleep(REQUEST).await;
                 queue.fetch_add(1, Ordering::Relaxed);
@@ -109,7 +111,8 @@ async fn serve(
 
 /// Tasks that work until their token is cancelled.
 fn workers(faults: Faults) -> Step {
-    let (token, tasks) = (CancellationToken::new(), TaskTracker::new());
+    let token = CancellationToken::new();
+    let tasks = TaskTracker::new();
     for _ in 0..WORKERS {
         tasks.spawn(token.clone().cancelled_owned());
     }
