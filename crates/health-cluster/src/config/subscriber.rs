@@ -162,9 +162,10 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
                 };
                 // The reason may quote the document, so only the log has it.
                 let error = self.shared.context.redaction.line(&reason);
-                let context = &self.shared.context;
                 let document = &self.name;
-                if !is_retry && context.check_is(&check_name(document), Some(status).into()) {
+                // The node logs only the results that change the status.
+                let check = self.shared.context.check_state(&check_name(document));
+                if !is_retry && check.is_some_and(|check| check.status() == Some(status).into()) {
                     tracing::warn!(document, version, error, "cannot accept the active version");
                 }
                 let message = format!("cannot accept version {version}");

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use health_core::CheckState;
 use health_core::integration::{Redaction, WeakHealth, extension_state, lock};
 use health_core::model::Lifecycle;
-use health_core::{CheckState, CheckStatus};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -44,12 +44,6 @@ impl Context {
 
     pub(crate) fn check_state(&self, name: &str) -> Option<Arc<CheckState>> {
         self.health.upgrade()?.check_state(name)
-    }
-
-    /// Whether the check `name` has this `status`. The node logs only the results that change the status.
-    pub(crate) fn check_is(&self, name: &str, status: CheckStatus) -> bool {
-        let check = self.check_state(name);
-        check.is_some_and(|check| check.status() == status)
     }
 
     pub(crate) fn job_states(&self) -> JobStates {

@@ -7,13 +7,15 @@ use tokio::time::{sleep, timeout};
 
 use super::context::Context;
 use super::job_status::Rounds;
-use super::leadership::{Halt, Standing};
+use super::leadership::{Halt, Standing, StopCause};
 use super::runner::{JobPublisher, Runner};
 use super::schedule::{Ending, MIN_STORED_PERIOD, RoundRecord};
 use super::turns::Turn;
 use crate::clock::{millis, rfc3339};
 use crate::store::{StoreError, Version, keys};
 
+/// A failure of the member that follows a failed attempt within this time may have the same cause.
+const AFTERMATH: Duration = Duration::from_secs(60);
 /// How long a result may still take to be stored when a handover cannot wait any longer.
 const LAST_WRITE: Duration = Duration::from_secs(1);
 
@@ -49,10 +51,12 @@ pub(super) async fn run(
         }
         leadership.during(epoch, schedule.store_result()).await?;
         if let Err(halt) = runner.join(epoch).await {
-            // The round costs its member the lead. Without a loss, each new leader would soon repeat that.
-            schedule.end(Ending::Lost, "blocked its thread");
-            leadership.during(epoch, schedule.store_result()).await?;
+            leadership.during(epoch, schedule.count_loss()).await?;
             return Err(halt);
+        }
+        drop(turn);
+        if leadership.during(epoch, schedule.member_fails()).await? {
+            leadership.during(epoch, schedule.count_loss()).await?;
         }
     }
 }
@@ -200,6 +204,23 @@ impl<'a> Schedule<'a> {
         self.must_store |= self.record.failure != former_failure;
         self.due_at = pause_from.saturating_add(self.record.pause(self.period, self.epoch));
         self.publish();
+    }
+
+    /// After a failed attempt, waits whether the member stops its jobs because of a failure too.
+    async fn member_fails(&self) -> bool {
+        if !self.record.has_failed() {
+            return false;
+        }
+        let stop = self.context.leadership.stop_requested(self.epoch);
+        let _ = timeout(AFTERMATH.min(self.due_in()), stop).await;
+        self.context.standing(self.epoch) == Standing::Stopping(StopCause::Failure)
+    }
+
+    /// Counts an attempt that has ended as lost too, because it may have cost its member the lead. Otherwise each new
+    /// leader would repeat it after a minute, and fail in the same way.
+    async fn count_loss(&mut self) {
+        self.end(Ending::Lost, "was lost");
+        self.store_result().await;
     }
 
     /// Stores how the attempt has ended, and retries until that succeeds. A handover waits about a lease for it.

@@ -143,6 +143,10 @@ impl RoundRecord {
         self.unfinished_since_ms.is_some() && self.ending.is_none()
     }
 
+    pub(crate) fn has_failed(&self) -> bool {
+        self.ending == Some(Ending::Failed)
+    }
+
     /// Whether the latest attempt was stopped before it had a result.
     pub(crate) fn was_interrupted(&self) -> bool {
         matches!(self.ending, Some(Ending::Lost | Ending::HandedOver))

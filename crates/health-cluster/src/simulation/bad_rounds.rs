@@ -13,7 +13,12 @@ use super::world::{Faults, SECOND, World};
 
 const HOUR: Duration = Duration::from_secs(3600);
 const PERIODS: [Duration; 3] = [Duration::from_secs(30), MINUTE, Duration::from_secs(86_400)];
-const HARMS: &[Harm] = &[Harm::Crash, Harm::Shutdown, Harm::Unready];
+const HARMS: &[Harm] = &[
+    Harm::Crash,
+    Harm::Shutdown,
+    Harm::Unready,
+    Harm::ErrorAndShutdown,
+];
 /// The timeouts of the guilty job: one is shorter than that of the good job, and one is longer.
 const GUILTY_TIMEOUTS: [Duration; 2] = [Duration::from_secs(240), Duration::from_secs(360)];
 /// The time for restarts, elections and the rounds themselves. It is shorter than any pause.
@@ -49,10 +54,10 @@ fn is_up_to_date(service: &Service, job: &JobSpec, time: Instant) -> bool {
     last_success.is_some_and(|success| success + job.period >= time + job.length)
 }
 
-/// Every round of one job harms its member. Any 9 consecutive seeds cover each harm with each period.
+/// Every round of one job harms its member. Any 12 consecutive seeds cover each harm with each period.
 async fn harm_for_an_hour(world: Arc<World>, seed: u64) {
     let case = usize::try_from(seed).unwrap();
-    let harm = std::slice::from_ref(&HARMS[case / 3 % 3]);
+    let harm = std::slice::from_ref(&HARMS[case / 3 % HARMS.len()]);
     let guilty = guilty_job(PERIODS[case % 3], GUILTY_TIMEOUTS[case % 2], harm);
     let good = good_job(world.choose(&PERIODS));
     let service = Service::start(&world, seed, &[good, guilty], Faults::default);
@@ -154,7 +159,7 @@ async fn interrupt_each_round(world: Arc<World>, seed: u64) {
 
 #[test]
 fn a_guilty_job_harms_at_most_five_members_in_an_hour_and_a_good_job_keeps_succeeding() {
-    for seed in seeds(9).take(MAX_SEEDS) {
+    for seed in seeds(12).take(MAX_SEEDS) {
         World::run(seed, |world| harm_for_an_hour(world, seed));
     }
 }

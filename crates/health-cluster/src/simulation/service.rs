@@ -37,6 +37,8 @@ pub(super) enum Harm {
     Shutdown,
     /// A critical check fails until the round ends.
     Unready,
+    /// The round returns an error, and the member shuts down for a failure a little later.
+    ErrorAndShutdown,
 }
 
 /// Something that happened to a member.
@@ -305,7 +307,7 @@ impl Service {
         if !job.harms.is_empty() {
             work_until(Instant::now() + self.world.up_to(SECOND * 30), &round).await?;
             if !self.state().is_repaired {
-                self.harm(&process, self.world.choose(job.harms)).await;
+                self.harm(&process, self.world.choose(job.harms)).await?;
             }
         }
         work_until(end, &round).await?;
@@ -313,7 +315,7 @@ impl Service {
         Ok(())
     }
 
-    async fn harm(&self, process: &Process, harm: Harm) {
+    async fn harm(&self, process: &Arc<Process>, harm: Harm) -> Result<(), BoxError> {
         self.state().events.push(Event::Harmed(harm));
         match harm {
             Harm::Crash => {
@@ -322,7 +324,16 @@ impl Service {
             }
             Harm::Shutdown => process.exit(Termination::Failure),
             Harm::Unready => process.db.report(false),
+            Harm::ErrorAndShutdown => {
+                let process = Arc::clone(process);
+                tokio::spawn(async move {
+                    sleep(SECOND * 20).await;
+                    process.exit(Termination::Failure);
+                });
+                return Err("out of memory".into());
+            }
         }
+        Ok(())
     }
 
     fn record_start(&self, job: &JobSpec) {
