@@ -496,7 +496,7 @@ tests:
           - { labels: '{instance="a"}', value: 18 }
           - { labels: '{instance="b"}', value: 18 }
       - expr: ALERTS{alertname=~"Health(Lag|Replication|Followers).*"}
-        eval_time: 5m
+        eval_time: 6m
         exp_samples: []
 
   - name: a lag source that fails for minutes, and one that fails once
@@ -513,8 +513,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, instance: a, leader: db1 }
             exp_annotations:
-              summary: "a cannot read the replication lag of db1"
-              description: "Check whether the server runs and can be reached. The check `lag` has the error."
+              summary: "a cannot read the replication lag of a follower of db1"
+              description: "A server does not respond: this leader, or a follower that has its own source. The check `lag` names it, and has the error."
       - { alertname: HealthLagSourceDown, eval_time: 4m, exp_alerts: [] }
 
   # Scraped every 15 s. The process ends at the deadline of 25 s, so the last scrape before that sees at least 10 s.

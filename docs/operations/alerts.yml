@@ -121,6 +121,7 @@ groups:
       - alert: HealthFollowersMissing
         expr: health_lag_followers_missing > 0
         for: 40s
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.leader }} has too few followers, seen by {{ $labels.instance }}"
@@ -130,10 +131,11 @@ groups:
       - alert: HealthLagSourceDown
         expr: health_lag_source_up == 0
         for: 30s
+        keep_firing_for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} cannot read the replication lag of {{ $labels.leader }}"
-          description: "Check whether the server runs and can be reached. The check `lag` has the error."
+          summary: "{{ $labels.instance }} cannot read the replication lag of a follower of {{ $labels.leader }}"
+          description: "A server does not respond: this leader, or a follower that has its own source. The check `lag` names it, and has the error."
 
   - name: health-shutdown
     rules:

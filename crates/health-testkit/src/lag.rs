@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use health_core::{Health, Outcome, Registration, check_fn_with_state};
 use health_lag::broadcast::Receiver;
 use health_lag::{
-    Alert, FollowerReading, LagMonitor, LagOptions, LagSource, Readings, Sample, SourceError,
+    Alert, AlertEvent, FollowerReading, LagMonitor, LagOptions, LagSource, Readings, Sample,
+    SourceError,
 };
 use tokio::time::{sleep, timeout};
 
@@ -103,10 +104,11 @@ impl Pager {
         let options = LagOptions::new()
             .warning(Duration::from_mins(10))
             .critical(Duration::from_mins(20))
-            .stalled(Duration::from_secs(10));
+            .silence(Duration::from_secs(15))
+            .stalled(Duration::from_secs(15));
         let monitor = LagMonitor::with_options(&health, options).unwrap();
         let alerts = monitor.subscribe();
-        let poller = monitor.poll("db1", source).timeout(Duration::from_secs(2));
+        let poller = monitor.poll("db1", source).timeout(Duration::from_secs(5));
         poller.interval(Duration::from_millis(100)).start().unwrap();
         Self {
             health,
@@ -129,14 +131,20 @@ impl Pager {
         }
     }
 
-    /// Asserts that the next alerts are these, each as `follower kind event`. Returns their messages.
+    /// Asserts that the next alerts are these, each as `follower kind event`, where a resolved alert has `recovered`
+    /// or only `ended`. Returns their messages.
     pub async fn receives(&mut self, expected: &[&str]) -> Vec<String> {
         let mut messages = Vec::new();
         for expected in expected {
             let alert = timeout(WAIT_LIMIT, self.alerts.recv()).await;
             let alert = alert.expect(expected).unwrap();
             let kind = alert.kind.as_str();
-            let actual = format!("{} {kind} {}", alert.follower, alert.event.as_str());
+            let event = match alert.event {
+                AlertEvent::Firing => "firing",
+                _ if alert.is_recovery => "recovered",
+                _ => "ended",
+            };
+            let actual = format!("{} {kind} {event}", alert.follower);
             assert_eq!(actual, *expected, "{:#?}", self.monitor.alerts());
             messages.push(alert.message.clone());
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use health_core::integration::to_f64;
 use serde::Serialize;
 
-use crate::alert::stops::{Excuse, Stops};
+use crate::alert::stops::{StopState, Stops};
 use crate::measure::sample::{Evidence, Lag};
 use crate::policy::LagPolicy;
 
@@ -197,8 +197,8 @@ pub(crate) struct StateTracker {
     no_progress: Option<Duration>,
     /// Whether that has lasted too long for a caller to wait, even if it is no stall yet.
     pub(crate) is_stuck: bool,
-    /// Why the follower, although it is stalled, raises no alert yet.
-    pub(crate) excuse: Excuse,
+    /// A stopped follower that has also made no progress for too long is overdue.
+    pub(crate) stop: StopState,
     stops: Stops,
     applied: u64,
     /// The number of samples since the last reset, up to [`RESET_SAMPLES`].
@@ -269,10 +269,13 @@ impl StateTracker {
             && lasts(observation.report_interval.saturating_mul(MISSED_REPORTS));
         let is_stalled = self.is_stuck && lasts(policy.stalled.unwrap_or(policy.critical));
         let tolerance = tolerance(interval.unwrap_or_default(), policy);
-        let excuse = self
+        let stop = self
             .stops
             .observe(observation.at, observation.is_stopped, tolerance);
-        self.excuse = if is_stalled { Excuse::None } else { excuse };
+        self.stop = match stop {
+            StopState::Tolerated | StopState::Inherited if is_stalled => StopState::Overdue,
+            stop => stop,
+        };
         let mut conditions = self.state.conditions;
         conditions.set(Condition::NoData, false);
         conditions.set(Condition::Stalled, is_stalled || observation.is_stopped);

@@ -7,16 +7,18 @@ use std::time::Duration;
 
 const RENEWAL: Duration = Duration::from_secs(60);
 
-/// What a follower's stop means for the check and the alert.
+/// Whether a follower is stopped, and what that means for the check and the alert.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Excuse {
-    /// The follower is not stopped, or has used up its tolerance.
+pub(crate) enum StopState {
     #[default]
-    None,
+    Running,
     /// The alert waits, and the check is only degraded.
-    Brief,
-    /// The follower has been stopped since the first sample, perhaps for long. The alert waits, but the check does not.
-    NewMonitor,
+    Tolerated,
+    /// The follower has been stopped since its first sample, or since it had no data, and so perhaps for long. The alert
+    /// waits, but the check is unhealthy.
+    Inherited,
+    /// The follower has used up its tolerance.
+    Overdue,
 }
 
 /// The stops of one follower.
@@ -47,7 +49,7 @@ impl Stops {
         at: Duration,
         is_stopped: bool,
         tolerance: Duration,
-    ) -> Excuse {
+    ) -> StopState {
         match self.phase {
             Phase::Stopped { last_sample } => self.total += at.saturating_sub(last_sample),
             Phase::Replicating { since } if at >= since + RENEWAL => self.total = Duration::ZERO,
@@ -59,18 +61,21 @@ impl Stops {
             self.phase = Phase::Replicating { since: at };
             self.has_replicated = true;
         }
-        if !is_stopped || self.total >= tolerance {
-            Excuse::None
+        if !is_stopped {
+            StopState::Running
+        } else if self.total >= tolerance {
+            StopState::Overdue
         } else if self.has_replicated {
-            Excuse::Brief
+            StopState::Tolerated
         } else {
-            Excuse::NewMonitor
+            StopState::Inherited
         }
     }
 
     /// Records that samples are missing. That time has its own alert, so it counts neither as stopped nor as replicating.
     pub(crate) fn lose_track(&mut self) {
         self.phase = Phase::Unknown;
+        self.has_replicated = false;
     }
 }
 
@@ -78,35 +83,35 @@ impl Stops {
 mod tests {
     use super::*;
 
-    /// Plays one letter for each second: `.` replicating, `s` stopped, `?` no data. Returns the last excuse.
-    fn play(seconds: &str) -> Excuse {
+    /// Plays one letter for each second: `.` replicating, `s` stopped, `?` no data. Returns the last state.
+    fn play(seconds: &str) -> StopState {
         let mut stops = Stops::default();
-        let mut excuse = Excuse::None;
+        let mut state = StopState::Running;
         for (second, letter) in (0..).zip(seconds.chars()) {
             let at = Duration::from_secs(second);
             match letter {
                 '?' => stops.lose_track(),
-                _ => excuse = stops.observe(at, letter == 's', Duration::from_secs(4)),
+                _ => state = stops.observe(at, letter == 's', Duration::from_secs(4)),
             }
         }
-        excuse
+        state
     }
 
     #[test]
     fn a_follower_may_be_stopped_for_its_tolerance_between_two_minutes_of_replicating() {
         let replicating = |seconds| ".".repeat(seconds);
         for (seconds, expected) in [
-            ("..".to_owned(), Excuse::None),
-            (".ssss".to_owned(), Excuse::Brief),
-            (".sssss".to_owned(), Excuse::None),
-            ("ssss".to_owned(), Excuse::NewMonitor),
-            ("sssss".to_owned(), Excuse::None),
-            (".s.s.s.s".to_owned(), Excuse::Brief),
-            (".s.s.s.s.s".to_owned(), Excuse::None),
-            (format!(".sssss{}s", replicating(59)), Excuse::None),
-            (format!(".sssss{}s", replicating(60)), Excuse::Brief),
-            (".s??????????ss".to_owned(), Excuse::Brief),
-            (format!(".sssss.{}s", "?".repeat(60)), Excuse::None),
+            ("..".to_owned(), StopState::Running),
+            (".ssss".to_owned(), StopState::Tolerated),
+            (".sssss".to_owned(), StopState::Overdue),
+            ("ssss".to_owned(), StopState::Inherited),
+            ("sssss".to_owned(), StopState::Overdue),
+            (".s.s.s.s".to_owned(), StopState::Tolerated),
+            (".s.s.s.s.s".to_owned(), StopState::Overdue),
+            (format!(".sssss{}s", replicating(59)), StopState::Overdue),
+            (format!(".sssss{}s", replicating(60)), StopState::Tolerated),
+            (".s??????????ss".to_owned(), StopState::Inherited),
+            (format!(".sssss.{}s", "?".repeat(60)), StopState::Overdue),
         ] {
             assert_eq!(play(&seconds), expected, "{seconds}");
         }

@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout, timeout_at};
 
 use self::followers::PolledFollowers;
+use crate::alert::level::tolerance;
 use crate::clock;
 #[cfg(feature = "deserialize")]
 use crate::config::PollConfig;
@@ -248,7 +249,11 @@ impl Poller {
                 // A caller that waits for a sample need not wait a whole interval after a single failure.
                 1 => self.pause(end, Duration::ZERO).await,
                 _ => {
-                    let backoff = sleep_until((end + self.backoff(failures)).into());
+                    let mut pause = self.backoff(failures);
+                    if let Some(time_left) = self.time_until_last_chance(&state) {
+                        pause = pause.min(time_left);
+                    }
+                    let backoff = sleep_until((end + pause).into());
                     self.report_outage_during(backoff, &state, first_poll).await;
                 }
             }
@@ -282,6 +287,15 @@ impl Poller {
                 return;
             }
         }
+    }
+
+    /// The time until just before the failures raise an alert, unless that has passed. A poll at that moment keeps the
+    /// backoff from shortening the tolerance.
+    fn time_until_last_chance(&self, state: &PollState) -> Option<Duration> {
+        let shared = &self.followers.monitor.shared;
+        let silence = shared.now().saturating_sub(state.succeeded_at?);
+        let time_left = tolerance(self.interval, &shared.policy).saturating_sub(silence + TICK);
+        (!time_left.is_zero()).then_some(time_left)
     }
 
     /// The pause after this many failures in a row.

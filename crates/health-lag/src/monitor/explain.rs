@@ -227,7 +227,11 @@ pub(crate) fn is_superseded(kind: AlertKind, status: &FollowerStatus) -> bool {
     let has = |condition| status.conditions.contains(condition);
     let is_worse =
         status.level == Level::Critical || has(Condition::NoData) || has(Condition::FollowerAhead);
-    kind == AlertKind::PredictedBreach && is_worse
+    match kind {
+        AlertKind::PredictedBreach => is_worse,
+        AlertKind::NoData => status.stopped,
+        _ => false,
+    }
 }
 
 /// The message of an alert whose condition is over.
@@ -237,10 +241,11 @@ pub(crate) fn resolved(kind: AlertKind, status: &FollowerStatus) -> String {
         AlertKind::Lag if status.is_proven() => "is within its limits again, and ",
         AlertKind::Lag => "no longer shows a high lag, and ",
         AlertKind::Stalled => "is no longer stalled, and ",
+        AlertKind::NoData if status.stopped => "responds again, but is still stopped, and ",
         AlertKind::NoData | AlertKind::TooFewFollowers => "has samples again, and ",
         AlertKind::FollowerAhead => "is no longer ahead of its leader, and ",
         AlertKind::PredictedBreach if is_superseded(kind, status) => {
-            "is no better: a critical alert has replaced the prediction, and it "
+            "is no better: the prediction has ended because it "
         }
         AlertKind::PredictedBreach => "is no longer predicted to become critical, and ",
     };
@@ -297,7 +302,7 @@ mod tests {
             samples: u64::from(lag.is_some()),
             predicted: None,
             is_stuck: false,
-            excuse: crate::alert::stops::Excuse::None,
+            stop: crate::alert::stops::StopState::Running,
             history: History::default(),
             at: Duration::ZERO,
             retention: Duration::ZERO,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::alert::level::{Condition, Conditions, Level};
-use crate::alert::stops::Excuse;
+use crate::alert::stops::StopState;
 use crate::convert::{optional_seconds, seconds};
 use crate::measure::sample::{Evidence, Lag};
 use crate::monitor::tracker::FollowerTracker;
@@ -98,7 +98,7 @@ pub struct FollowerStatus {
     #[serde(skip)]
     pub(crate) is_stuck: bool,
     #[serde(skip)]
-    pub(crate) excuse: Excuse,
+    pub(crate) stop: StopState,
     #[serde(skip)]
     pub(crate) history: History,
     /// When the status was taken, and how far back its history reaches.
@@ -152,7 +152,7 @@ impl FollowerStatus {
             catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
             samples: tracker.samples,
             is_stuck: tracker.state.is_stuck,
-            excuse: tracker.state.excuse,
+            stop: tracker.state.stop,
             history: tracker.history.clone(),
             at: now,
             retention: policy.retention,

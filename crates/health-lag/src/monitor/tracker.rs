@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::alert::level::{Condition, FollowerState, Level, Observation, StateTracker};
 use crate::alert::state::AlertState;
-use crate::alert::stops::Excuse;
+use crate::alert::stops::StopState;
 use crate::alert::{AlertEvent, AlertKind};
 use crate::measure::position::{Leader, MeasuredLag, PreviousSample, Started};
 use crate::measure::rates::{RateMeter, Rates};
@@ -324,7 +324,12 @@ impl FollowerTracker {
         let mut alerts = [None; AlertKind::ALL.len()];
         let states = AlertKind::ALL.iter().zip(&mut self.alerts);
         for ((&kind, state), report) in states.zip(&mut alerts) {
-            let condition = condition(kind, &self.state, self.breach.is_predicted());
+            let mut condition = condition(kind, &self.state, self.breach.is_predicted());
+            // A follower that returns stopped has not recovered. Its alert lasts until it replicates, or the stop alerts.
+            let is_inherited = self.state.stop == StopState::Inherited;
+            if kind == AlertKind::NoData && state.is_critical() && is_inherited {
+                condition = Some(Level::Critical);
+            }
             let event = state.update(kind, condition, now, last_sample, policy.cooldown);
             *report = event.map(|event| (event, state.level()));
         }
@@ -382,12 +387,11 @@ impl FollowerTracker {
 /// The level of the alert of this kind; `None` if its condition does not hold.
 fn condition(kind: AlertKind, tracker: &StateTracker, is_breach_predicted: bool) -> Option<Level> {
     let state = tracker.state();
+    let is_stop_tolerated = matches!(tracker.stop, StopState::Tolerated | StopState::Inherited);
     let has = |condition| state.conditions.contains(condition);
     let level = match kind {
         AlertKind::Lag => state.level,
-        AlertKind::Stalled if has(Condition::Stalled) && tracker.excuse == Excuse::None => {
-            Level::Critical
-        }
+        AlertKind::Stalled if has(Condition::Stalled) && !is_stop_tolerated => Level::Critical,
         AlertKind::NoData if has(Condition::NoData) => Level::Critical,
         AlertKind::FollowerAhead if has(Condition::FollowerAhead) => Level::Critical,
         AlertKind::PredictedBreach if is_breach_predicted && !has(Condition::NoData) => {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::alert::level::{Condition, Level};
-use crate::alert::stops::Excuse;
+use crate::alert::stops::StopState;
 use crate::measure::sample::Evidence;
 use crate::measure::source::PollState;
 use crate::monitor::LagMonitor;
@@ -83,7 +83,7 @@ pub(crate) fn worst_first(mut statuses: Vec<FollowerStatus>) -> Vec<FollowerStat
 /// What the status of a follower means for the health of the node.
 pub(crate) fn health_status(status: &FollowerStatus) -> Status {
     let has = |condition| status.conditions.contains(condition);
-    let is_stalled = has(Condition::Stalled) && status.excuse != Excuse::Brief;
+    let is_stalled = has(Condition::Stalled) && status.stop != StopState::Tolerated;
     let is_broken = is_stalled || has(Condition::NoData) || has(Condition::FollowerAhead);
     if status.lag.is_none() || status.level == Level::Critical || is_broken {
         return Status::Unhealthy;

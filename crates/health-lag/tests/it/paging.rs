@@ -104,6 +104,63 @@ async fn a_failing_source_rings_once_after_the_silence_whenever_it_started() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_source_that_returns_within_the_silence_does_not_ring() {
+    let scene = Scene::start(Expected::AtLeast(1), "b").await;
+    assert_eq!(scene.list("down", 8).await, NONE);
+    assert_eq!(scene.list("b", 60).await, NONE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_that_turns_into_another_fault_is_no_recovery() {
+    for (first, after, expected) in [
+        ("b", "b-", ["b stalled:firing", "b no_data:resolved"]),
+        (
+            "down",
+            "",
+            ["db1 too_few_followers:firing", "db1 no_data:resolved"],
+        ),
+    ] {
+        let scene = Scene::start(Expected::AtLeast(1), first).await;
+        scene.list("down", 30).await;
+        let mut alerts = Vec::new();
+        for _ in 0..40 {
+            alerts.extend(scene.list(after, 1).await);
+            assert_eq!(scene.status().await, CheckStatus::Unhealthy);
+            assert!(!scene.monitor.alerts().iter().any(|alert| alert.is_recovery));
+        }
+        assert_eq!(alerts, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_follower_rings_from_its_first_warning_until_it_returns() {
+    let scene = Scene::start(Expected::AtLeast(1), "b").await;
+    let silent = [
+        "b lag:firing",
+        "b predicted_breach:firing",
+        "b lag:firing",
+        "b predicted_breach:resolved",
+        "b stalled:firing",
+    ];
+    let mut alerts = scene.list("b!", 60).await;
+    let mut expected = silent.map(str::to_owned);
+    // The order of alerts within a second depends on the times of the samples.
+    alerts.sort();
+    expected.sort();
+    assert_eq!(alerts, expected);
+    let dropped = [
+        "db1 too_few_followers:firing",
+        "b lag:resolved",
+        "b stalled:resolved",
+    ];
+    assert_eq!(scene.list("", 60).await, dropped);
+    assert_eq!(
+        scene.list("b", 60).await,
+        ["db1 too_few_followers:resolved"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_short_stop_only_degrades_but_a_long_or_a_repeated_one_rings() {
     let scene = Scene::start(Expected::AtLeast(1), "b").await;
     for _ in 0..3 {

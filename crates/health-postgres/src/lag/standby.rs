@@ -23,6 +23,8 @@ const IDENTITY_SQL: &str = concat!(
      FROM pg_catalog.pg_control_system()"
 );
 
+const NOT_A_STANDBY: &str = "postgres is a primary where a standby is expected";
+
 /// The time in which a working standby applies a write.
 const APPLY_TIME: Duration = Duration::from_millis(250);
 
@@ -113,7 +115,7 @@ impl PostgresStandby {
             if self.is_own_primary(identity).await? {
                 return Ok(Readings::inactive());
             }
-            let error = SourceError::new("postgres is a primary where a standby is expected");
+            let error = SourceError::new(NOT_A_STANDBY);
             return Ok(Readings::new().follower(FollowerReading::new(&self.name, Err(error))));
         }
         let state = StandbyState::read(replay, receiver, self.silence)?;
@@ -158,9 +160,11 @@ impl PostgresStandby {
 
     /// Whether the address of the primary leads to the server with this identity.
     async fn is_own_primary(&self, identity: &TextRow) -> Result<bool, SourceError> {
-        match self.query_primary(identity).await {
-            Ok(Some(primary)) => Ok(text(&primary, 3)? == text(identity, 3)?),
-            _ => Ok(false),
+        // An error fails the whole poll, so that a listed primary gets the tolerance of any failing source.
+        let primary = self.query_primary(identity).await;
+        match primary.map_err(|error| SourceError::new(format!("{NOT_A_STANDBY}; {error}")))? {
+            Some(primary) => Ok(text(&primary, 3)? == text(identity, 3)?),
+            None => Ok(false),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 use health_postgres::ConnectionSource;
-use health_postgres::lag::{PostgresPrimary, PostgresStandby};
+use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby};
 use health_testkit::lag::Pager;
 use health_testkit::log::Log;
 use health_testkit::postgres::{address, admin, admin_address, end, start, start_standby};
@@ -27,6 +27,7 @@ fn by_both(standby: &Server, primary: &Server) -> Pager {
 /// A monitor for each kind of source.
 struct Pagers {
     by_primary: Pager,
+    by_slot: Pager,
     by_both: Pager,
     standby_alone: Pager,
 }
@@ -35,6 +36,7 @@ impl Pagers {
     fn start(primary: &Server, standby: &Server) -> Self {
         Self {
             by_primary: by_primary(primary),
+            by_slot: Pager::start(PostgresSlots::connect(&admin_address(primary.port), 1).unwrap()),
             by_both: by_both(standby, primary),
             standby_alone: Pager::start(standby_source(standby)),
         }
@@ -42,7 +44,12 @@ impl Pagers {
 
     /// Waits until all checks are healthy, and asserts that no further alert has arrived.
     async fn settle(&self) {
-        for pager in [&self.by_primary, &self.by_both, &self.standby_alone] {
+        for pager in [
+            &self.by_primary,
+            &self.by_slot,
+            &self.by_both,
+            &self.standby_alone,
+        ] {
             pager.check_says("healthy").await;
             pager.assert_quiet();
         }
@@ -61,6 +68,9 @@ async fn an_outage_rings_once_until_it_is_over_and_a_restart_does_not() {
     let on_standby = admin(standby.port).await;
     // The default of 5 s would leave a busy machine too little of the tolerance.
     set(&on_standby, "wal_retrieve_retry_interval", "2s").await;
+    let slot = "SELECT pg_create_physical_replication_slot('b')";
+    run(&admin(primary.port).await, slot).await;
+    set(&on_standby, "primary_slot_name", "b").await;
     let mut old = Pagers::start(&primary, &standby);
     old.settle().await;
 
@@ -76,28 +86,28 @@ async fn an_outage_rings_once_until_it_is_over_and_a_restart_does_not() {
     run(&on_primary, "CREATE TABLE orders ()").await;
     let stalled = ["walreceiver stalled firing"];
     old.by_primary.receives(&stalled).await;
+    old.by_slot.receives(&["b stalled firing"]).await;
     old.per_replica_receive("b no_data firing").await;
     old.by_both.check_says("unhealthy: b: ").await;
 
     // The primary gives up on the silent connection.
     set(&on_primary, "wal_sender_timeout", "1s").await;
-    let dropped = [
-        "db1 too_few_followers firing",
-        "walreceiver stalled resolved",
-    ];
+    let dropped = ["db1 too_few_followers firing", "walreceiver stalled ended"];
     old.by_primary.receives(&dropped).await;
     set(&on_primary, "wal_sender_timeout", "60s").await;
 
     let mut new = Pagers::start(&primary, &standby);
     let missing = ["db1 too_few_followers firing"];
     new.by_primary.receives(&missing).await;
+    new.by_slot.receives(&["b stalled firing"]).await;
     new.per_replica_receive("b no_data firing").await;
 
     standby.resume();
     for mut pagers in [old, new] {
-        let returned = ["db1 too_few_followers resolved"];
+        let returned = ["db1 too_few_followers recovered"];
         pagers.by_primary.receives(&returned).await;
-        pagers.per_replica_receive("b no_data resolved").await;
+        pagers.by_slot.receives(&["b stalled recovered"]).await;
+        pagers.per_replica_receive("b no_data recovered").await;
         pagers.settle().await;
     }
     drop((on_primary, on_standby));

@@ -207,7 +207,7 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_outage_rings_until_it_is_over_and_a_message_names_the_server_that_is_down() {
+async fn a_dropped_replica_keeps_ringing_and_a_message_names_the_server_that_is_down() {
     let mut primary = start(&[]);
     let mut replica = start_replica(&primary);
     let mut on_primary = connection(&primary).await;
@@ -230,7 +230,7 @@ async fn an_outage_rings_until_it_is_over_and_a_message_names_the_server_that_is
     by_primary.receives(&[&stalled]).await;
     by_both.receives(&["r no_data firing"]).await;
     replica.kill();
-    let ended = format!("{name} stalled resolved");
+    let ended = format!("{name} stalled ended");
     by_primary
         .receives(&["db1 too_few_followers firing", &ended])
         .await;

@@ -309,7 +309,11 @@ impl PolledFollowers {
         let silence = now.saturating_sub(state.succeeded_at.unwrap_or(first_poll));
         let is_due = self.known.is_empty() && silence >= tolerance(self.timing.interval, policy);
         let error = state.error.as_ref().filter(|_| is_due);
-        let level = error.map(|_| Level::Critical);
+        // A leader that returns without its followers has not recovered. The alert lasts until that one fires.
+        let is_short = self.headcount.missing() > 0;
+        let is_held =
+            is_short && self.outage_alert.is_critical() && !self.shortage_alert.is_critical();
+        let level = (error.is_some() || is_held).then_some(Level::Critical);
         let alert = &mut self.outage_alert;
         match (alert.update(KIND, level, now, now, policy.cooldown), error) {
             (Some(_), Some(error)) => {
@@ -317,6 +321,10 @@ impl PolledFollowers {
                 let silence = DisplayDuration(silence);
                 let problem = format!("has had no sample for {silence} ({error})");
                 self.push_alert(source_alert(&self.failed_server, KIND, &problem));
+            }
+            (Some(_), None) if is_short => {
+                let change = "responds again, but has too few followers";
+                self.push_resolved(source_alert(&self.failed_server, KIND, change));
             }
             (Some(_), None) => self.push_recovery(&self.failed_server, KIND, "responds again"),
             (None, _) => {}
