@@ -488,6 +488,8 @@ tests:
         values: 0 0 1 0 stale 0x35
       - series: health_lag_followers_missing{instance="c", leader="db1"}
         values: 0x3 1 0x35
+    alert_rule_test:
+      - { alertname: HealthFollowersMissing, eval_time: 105s, exp_alerts: [] }
     promql_expr_test:
       # The number of evaluations from 30 s to 285 s at which an alert fires. There are 18.
       - expr: count_over_time(count by (instance) (ALERTS{alertstate="firing", alertname=~"Health(Lag|Replication|Followers).*"})[260s:15s])
