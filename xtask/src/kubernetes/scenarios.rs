@@ -193,9 +193,17 @@ fn leader(sh: &Shell) -> Result<()> {
 fn prometheus(sh: &Shell) -> Result<()> {
     let app = App::deploy(sh, NODE, &[])?;
     let program = cmd!(sh, "which prometheus").read()?;
-    let files =
-        ["prometheus.kubernetes.yml", "alerts.yml"].map(|file| format!("docs/operations/{file}"));
-    cmd!(sh, "xtask/kube.sh image prometheus {program} {files...}").read()?;
+    let config = "docs/operations/prometheus.kubernetes.yml";
+    // conda-forge's Prometheus is older than `keep_firing_for`. CI tests the complete rules with Debian's.
+    let directory = sh.create_temp_dir()?;
+    let rules = directory.path().join("alerts.yml");
+    let older = cmd!(sh, "grep -v keep_firing_for: docs/operations/alerts.yml").read()?;
+    sh.write_file(&rules, older)?;
+    let image = cmd!(
+        sh,
+        "xtask/kube.sh image prometheus {program} {config} {rules}"
+    );
+    image.read()?;
     cmd!(sh, "kubectl create namespace monitoring").read()?;
     cmd!(sh, "kubectl apply -f docs/operations/prometheus.rbac.yaml").read()?;
     let account = r#"{"spec": {"serviceAccountName": "prometheus"}}"#;
