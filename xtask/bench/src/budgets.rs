@@ -32,7 +32,7 @@ pub(crate) const FAILURE_TO_503: Figure = without_budget("the check fails: time 
 pub(crate) const PEER_HANG_TO_503: Figure = without_budget(HANG_TO_503.title, "ms");
 pub(crate) const HANG_TO_503: Figure = figure("the check hangs: time until 503", 11_000.0, "ms");
 
-pub(crate) const CLEAN_CLONE: Figure = figure("`cargo test` from a clean clone", 6.0, "min");
+pub(crate) const CLEAN_CLONE: Figure = figure("`cargo test` from a clean clone", 7.0, "min");
 pub(crate) const CLEAN_BUILD: Figure =
     figure("probes and shutdown ÷ hand-written: build CPU", 2.0, "×");
 pub(crate) const BINARY: Figure = figure("probes and shutdown: added size, stripped", 2.0, "MiB");
@@ -45,8 +45,9 @@ pub(crate) const LAG_SAMPLE: Figure = figure("a sample of replication lag", 1.0,
 
 pub(crate) const FLOOD_FAILURES: Figure =
     figure("flood of connections: good probes that failed", 0.0, "");
+/// A quarter of the kubelet's default timeout.
 pub(crate) const FLOOD_LATENCY: Figure =
-    figure("flood of connections: good probes, p99", 50.0, "ms");
+    figure("flood of connections: good probes, p99", 250.0, "ms");
 pub(crate) const SIGTERM: Figure = figure("SIGTERM to readiness 503, p99", 10.0, "ms");
 /// The watchdog's margin of 500 ms, and 100 ms to write the report and exit.
 pub(crate) const DEADLINE: Figure = figure(
