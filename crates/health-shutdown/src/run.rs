@@ -21,6 +21,7 @@ use crate::progress::{ShutdownProgress, StepId};
 use crate::report::{DisplayDuration, Reason, ShutdownReport, StepResult};
 use crate::state::Inner;
 use crate::step::{Step, StepContext};
+use crate::triggers::policy::PolicyProblem;
 
 /// How long the shutdown waits for its last log lines.
 const LOG_TIMEOUT: Duration = Duration::from_millis(50);
@@ -41,18 +42,34 @@ pub(crate) async fn run(shutdown: &Arc<Inner>) -> ShutdownReport {
     shutdown.report_of(progress)
 }
 
-/// Starts the node, and warns about settings that have no effect. By now the program has registered its checks.
+/// Starts the node, and validates the critical policy. By now the program has usually registered its checks.
 pub(crate) fn start(shutdown: &Arc<Inner>) {
     shutdown.run_called.call_once(|| {
         if let Err(error) = shutdown.health.start() {
             shutdown.begin(Reason::Startup(format!("the node did not start: {error}")));
         }
-        if let Some(policy) = &shutdown.policy
-            && let Some(problem) = policy.problem(&shutdown.health.report())
-        {
-            shutdown.log.write(move || tracing::warn!("{problem}"));
-        }
+        log_policy_problems(shutdown);
     });
+}
+
+/// Logs the settings of the critical policy that do not fit the checks. They fail neither the start nor a probe,
+/// because a check may be registered later.
+fn log_policy_problems(shutdown: &Inner) {
+    let Some(policy) = &shutdown.policy else {
+        return;
+    };
+    for problem in policy.problems(&shutdown.health.report()) {
+        match problem {
+            PolicyProblem::Error(text) => {
+                let text = shutdown.health.redact(&text);
+                shutdown.log.write(move || tracing::error!("{text}"));
+            }
+            PolicyProblem::Warning(text) => {
+                let text = shutdown.health.redact(&text);
+                shutdown.log.write(move || tracing::warn!("{text}"));
+            }
+        }
+    }
 }
 
 /// Runs the steps, at most until the deadline of the shutdown.

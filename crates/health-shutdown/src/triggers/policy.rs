@@ -52,6 +52,15 @@ pub struct CriticalPolicy {
     extension_guards: bool,
 }
 
+/// A setting of a policy that does not fit the registered checks, as a line for the log.
+#[derive(Debug)]
+pub(crate) enum PolicyProblem {
+    /// The policy may cover other checks than its author intended.
+    Error(String),
+    /// The setting has no effect.
+    Warning(String),
+}
+
 impl CriticalPolicy {
     /// Creates a policy that shuts down when a critical check has been unhealthy for `time`.
     ///
@@ -82,8 +91,9 @@ impl CriticalPolicy {
 
     /// Limits the policy to the checks with these names. By default it covers every critical check.
     ///
-    /// Name the faults that a restart repairs. [`Shutdown::run`](crate::Shutdown::run) warns about a name that no
-    /// critical check has.
+    /// Name the faults that a restart repairs. If a name is not that of a critical check,
+    /// [`Shutdown::run`](crate::Shutdown::run) logs an error that lists the critical checks. The service still starts
+    /// and no probe fails, because the check may be registered later. The policy covers it from then on.
     pub fn only(mut self, names: impl IntoIterator<Item: Into<String>>) -> Self {
         let only = self.only.get_or_insert_default();
         only.extend(names.into_iter().map(Into::into));
@@ -92,8 +102,8 @@ impl CriticalPolicy {
 
     /// Excludes the checks with these names from the policy.
     ///
-    /// Use it for a dependency that all replicas share. Unknown names cause a warning, as in [`only`](Self::only).
-    /// Neither method applies to workers: a failed worker always shuts the service down.
+    /// Use it for a dependency that all replicas share. An unknown name is logged as an error, as in
+    /// [`only`](Self::only). Neither method applies to workers: a failed worker always shuts the service down.
     pub fn except(mut self, names: impl IntoIterator<Item: Into<String>>) -> Self {
         self.except.extend(names.into_iter().map(Into::into));
         self
@@ -158,11 +168,10 @@ impl CriticalPolicy {
     }
 
     pub(super) fn covers(&self, check: &CheckState) -> bool {
-        let spec = check.spec();
         let name = check.name();
         let is_included = self.only.as_ref().is_none_or(|only| only.contains(name));
         let is_excluded = self.except.contains(name);
-        spec.impact() == Impact::Critical && spec.allows_restart() && is_included && !is_excluded
+        is_critical(check) && check.spec().allows_restart() && is_included && !is_excluded
     }
 
     /// The guards to ask now. A cluster's guard reserves a restart, so the guards of extensions come last.
@@ -174,26 +183,61 @@ impl CriticalPolicy {
         guards
     }
 
-    /// Describes a setting that has no effect on the checks of `report`.
-    pub(crate) fn problem(&self, report: &Report) -> Option<String> {
-        let impact = |name| report.check(name).map(|check| check.spec().impact());
-        let names = self
-            .only
-            .iter()
-            .flatten()
-            .chain(&self.except)
-            .map(String::as_str);
-        let unknown: Vec<_> = names
-            .filter(|name| impact(name) != Some(Impact::Critical))
-            .collect();
-        if !unknown.is_empty() {
-            let names = unknown.join("`, `");
-            return Some(format!(
-                "the critical policy names `{names}`, but there is no such critical check"
-            ));
+    /// Compares the names in the policy with the checks of `report`.
+    pub(crate) fn problems(&self, report: &Report) -> Vec<PolicyProblem> {
+        let critical_checks = list_critical_checks(report);
+        let mut problems = Vec::new();
+        for name in self.only.iter().flatten() {
+            let mismatch = match report.check(name) {
+                None => "no such check is registered",
+                Some(check) if !is_critical(check) => "that check is not critical",
+                Some(check) if !check.spec().allows_restart() => {
+                    "that check never causes a restart"
+                }
+                Some(_) => continue,
+            };
+            problems.push(PolicyProblem::Error(format!(
+                "the critical policy names `{name}` in `only`, but {mismatch}; {critical_checks}"
+            )));
         }
-        let covers_any = report.checks.iter().any(|check| self.covers(check));
-        (!covers_any).then(|| "the critical policy covers no check; mark one as `critical`".into())
+        for name in &self.except {
+            let subject = format!("the critical policy names `{name}` in `except`");
+            match report.check(name) {
+                // After a typo the policy covers the check that was to be excluded, such as a shared database.
+                None => problems.push(PolicyProblem::Error(format!(
+                    "{subject}, but no such check is registered; {critical_checks}"
+                ))),
+                Some(check) if !is_critical(check) => problems.push(PolicyProblem::Warning(
+                    format!("{subject}, but that check is not critical; {critical_checks}"),
+                )),
+                Some(_) => {}
+            }
+        }
+        if problems.is_empty() && !report.checks.iter().any(|check| self.covers(check)) {
+            problems.push(PolicyProblem::Warning(format!(
+                "the critical policy covers no check; {critical_checks}"
+            )));
+        }
+        problems
+    }
+}
+
+fn is_critical(check: &CheckState) -> bool {
+    check.spec().impact() == Impact::Critical
+}
+
+/// Names the critical checks in a clause, so that an operator can spot a typo.
+fn list_critical_checks(report: &Report) -> String {
+    let names: Vec<_> = report
+        .checks
+        .iter()
+        .filter(|check| is_critical(check))
+        .map(|check| format!("`{}`", check.name()))
+        .collect();
+    if names.is_empty() {
+        "there are no critical checks".to_owned()
+    } else {
+        format!("the critical checks are {}", names.join(", "))
     }
 }
 

@@ -4,10 +4,11 @@ use std::error::Error;
 
 use health_core::{CheckExt, check_fn};
 use health_shutdown::CriticalPolicy;
-use serde_json::{from_value, json};
+use serde_json::{Value, from_value, json};
 use tokio::time::timeout;
 
 use crate::journal::running;
+use crate::log::{assert_one_line, policy_lines};
 use crate::secs;
 
 #[tokio::test(start_paused = true)]
@@ -39,6 +40,32 @@ async fn the_configuration_changes_only_the_options_of_the_policy_that_it_names(
         let shutdown = builder.install().unwrap();
         let announced = timeout(secs(30), shutdown.announced()).await;
         assert_eq!(announced.is_ok(), shuts_down, "{config}");
+    }
+}
+
+/// What a service logs about its policy, if the code limits it to `name` and the configuration has these `options`.
+async fn configured_policy_lines(name: &str, options: Value) -> Vec<String> {
+    let policy = CriticalPolicy::after(secs(5)).only([name]);
+    let config = from_value(json!({"on_critical_failure": options})).unwrap();
+    policy_lines(|builder| builder.on_critical_failure(policy).configure(&config)).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wrong_name_in_the_configuration_is_logged_once() {
+    for (options, problem) in [
+        (json!({"only": ["memroy"]}), "`memroy` in `only`"),
+        (json!({"except": ["bd"]}), "`bd` in `except`"),
+    ] {
+        let lines = configured_policy_lines("memory", options).await;
+        assert_one_line(&lines, &["ERROR", problem, "`db`, `memory`"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wrong_name_that_the_configuration_overrides_is_not_logged() {
+    for options in [json!({"only": ["memory"]}), json!({"enabled": false})] {
+        let lines = configured_policy_lines("memroy", options).await;
+        assert!(lines.is_empty(), "{lines:#?}");
     }
 }
 

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::{
-    Health, ReporterSpec,
+    CheckExt, Health, Probe, ReporterSpec, check_fn,
     extension::{CriticalFailure, Guard, Veto},
+    integration::forbid_restart,
 };
-use health_shutdown::{Phase, Step};
+use health_shutdown::{Phase, ShutdownBuilder, Step};
+use tokio::time::timeout;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Metadata, Subscriber};
 
@@ -124,7 +126,7 @@ async fn a_subscriber_that_blocks_delays_nothing() {
     }
     shutdown.request("a test");
     shutdown.request("another");
-    assert!(!health.verdict(health_core::Probe::Ready).passing);
+    assert!(!health.verdict(Probe::Ready).passing);
     let report = shutdown.run().await;
     // The drain delay of 5 s, the deadline of the step of 5 s, and 500 ms.
     assert_eq!(report.elapsed.as_millis() / 100, 105, "{report}");
@@ -163,7 +165,7 @@ async fn credentials_reach_neither_the_log_nor_the_report() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_setting_without_effect_gives_one_warning() {
+async fn a_setting_without_effect_is_logged_once() {
     for (policy, warning) in [
         (policy().only(["bd"]), "names `bd`"),
         (policy().except(["bd"]), "names `bd`"),
@@ -174,14 +176,112 @@ async fn a_setting_without_effect_gives_one_warning() {
             .on_critical_failure(policy)
             .install()
             .unwrap();
-        tokio::time::timeout(secs(1), shutdown.run())
-            .await
-            .unwrap_err();
+        timeout(secs(1), shutdown.run()).await.unwrap_err();
         shutdown.request("a test");
         assert_eq!(shutdown.run().await.exit_code(), 0);
         let log = read_until(&lines, "shutting down");
         assert_eq!(log.matches(warning).count(), 1, "{log}");
     }
+}
+
+/// The lines about the critical policy, up to the beginning of the shutdown.
+fn read_policy_lines(lines: &Receiver<String>) -> Vec<String> {
+    read_until(lines, "shutting down")
+        .lines()
+        .filter(|line| line.contains("critical policy"))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Runs a healthy service for two minutes, asserts that it starts and passes its probes, and returns what it has
+/// logged about its policy.
+///
+/// `db` and `memory` are critical, `cache` is not, and `config` is critical but never causes a restart.
+pub(crate) async fn policy_lines(
+    configure: impl FnOnce(ShutdownBuilder) -> ShutdownBuilder,
+) -> Vec<String> {
+    let (_subscriber, lines) = subscribe();
+    let health = Health::new();
+    for name in ["db", "memory"] {
+        let check = check_fn(name, |_| async { true });
+        health.register(check.critical()).unwrap();
+    }
+    health
+        .register(check_fn("cache", |_| async { true }))
+        .unwrap();
+    let spec = forbid_restart(ReporterSpec::new("config").critical());
+    let config = health.register_reporter(spec).unwrap();
+    config.set_healthy();
+    let shutdown = configure(in_process(&health)).install().unwrap();
+    for _ in 0..2 {
+        timeout(secs(60), shutdown.run()).await.unwrap_err();
+    }
+    for probe in [Probe::Startup, Probe::Ready, Probe::Live, Probe::Health] {
+        assert!(health.verdict(probe).passing, "{probe:?}");
+    }
+    shutdown.request("a test");
+    assert_eq!(shutdown.run().await.exit_code(), 0);
+    read_policy_lines(&lines)
+}
+
+/// Asserts that there is exactly one line, and that it contains all `facts`.
+#[track_caller]
+pub(crate) fn assert_one_line(lines: &[String], facts: &[&str]) {
+    assert_eq!(lines.len(), 1, "{lines:#?}");
+    for fact in facts {
+        assert!(lines[0].contains(fact), "no {fact:?} in {lines:#?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wrong_name_in_the_policy_is_logged_once_with_the_critical_checks() {
+    #[rustfmt::skip]
+    let cases = [
+        (policy().only(["memroy"]), "ERROR", "`memroy` in `only`, but no such check"),
+        (policy().only(["db", "memroy"]), "ERROR", "`memroy` in `only`, but no such check"),
+        (policy().only(["memroy"]).dry_run(), "ERROR", "`memroy` in `only`, but no such check"),
+        (policy().only(["cache"]), "ERROR", "`cache` in `only`, but that check is not critical"),
+        (policy().only(["config"]), "ERROR", "`config` in `only`, but that check never causes a restart"),
+        (policy().except(["bd"]), "ERROR", "`bd` in `except`, but no such check"),
+        (policy().except(["cache"]), "WARN", "`cache` in `except`, but that check is not critical"),
+        (policy().only(["db"]).except(["db"]), "WARN", "covers no check"),
+    ];
+    for (policy, level, problem) in cases {
+        let lines = policy_lines(|builder| builder.on_critical_failure(policy)).await;
+        let list = "the critical checks are `config`, `db`, `memory`";
+        assert_one_line(&lines, &[level, problem, list]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_with_the_names_of_critical_checks_logs_nothing() {
+    for policy in [
+        policy(),
+        policy().only(["db", "memory"]),
+        policy().except(["db", "config"]),
+    ] {
+        let lines = policy_lines(|builder| builder.on_critical_failure(policy)).await;
+        assert!(lines.is_empty(), "{lines:#?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_that_is_registered_after_the_error_is_covered() {
+    let (_subscriber, lines) = subscribe();
+    let health = Health::new();
+    let shutdown = in_process(&health)
+        .on_critical_failure(policy().only(["db"]))
+        .install()
+        .unwrap();
+    timeout(secs(60), shutdown.run()).await.unwrap_err();
+
+    let db = check_fn("db", |_| async { false });
+    health.register(db.critical()).unwrap();
+    let report = timeout(secs(60), shutdown.run()).await.unwrap();
+    assert_eq!(report.exit_code(), 70, "{report}");
+    assert!(report.reason.to_string().contains("`db`"), "{report}");
+    let facts = ["ERROR", "`db` in `only`", "there are no critical checks"];
+    assert_one_line(&read_policy_lines(&lines), &facts);
 }
 
 #[tokio::test(start_paused = true)]
