@@ -198,7 +198,8 @@ impl DiskCheck {
             .detail("total_bytes", space.total_bytes)
             .detail("used_bytes", space.used_bytes)
             .detail("available_bytes", space.available_bytes);
-        if let (Some(Inodes { total, available }), Some(limits)) = (space.inodes, self.inode_limits)
+        if let Some(Inodes { total, available }) = space.inodes
+            && let Some(limits) = self.inode_limits
         {
             let used = used_fraction(total, available);
             let (inode_status, inode_text) = usage(used, limits);
@@ -211,15 +212,11 @@ impl DiskCheck {
                 .detail("total_inodes", total)
                 .detail("available_inodes", available);
         }
-        // The usage explains why a full disk refuses writes.
-        let is_full = |error: &io::Error| {
-            error.kind() == io::ErrorKind::StorageFull && status == Status::Unhealthy
-        };
         match access {
             Access::ReadOnly => {
                 outcome.with_message(format!("disk {disk} is read-only, as it was at the start"))
             }
-            Access::Refused(error) if !is_full(&error) => outcome
+            Access::Refused(error) if !is_explained_by_usage(&error, status) => outcome
                 .with_status(Status::Unhealthy)
                 .with_message(format!("disk {disk} refuses writes: {error}")),
             _ => outcome
@@ -227,6 +224,11 @@ impl DiskCheck {
                 .with_message(format!("disk {disk} {text}")),
         }
     }
+}
+
+/// Whether writes are refused because the disk is full, and the `status` of its usage already reports that.
+fn is_explained_by_usage(error: &io::Error, status: Status) -> bool {
+    error.kind() == io::ErrorKind::StorageFull && status == Status::Unhealthy
 }
 
 /// Compares the used fraction of the space or the inodes with its limits, and describes it.

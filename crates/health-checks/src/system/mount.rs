@@ -27,8 +27,10 @@ impl Mount {
     /// below this one is a volume that was mounted later than the service started.
     pub(crate) fn is_replaced_by(&self, now: &Self) -> bool {
         if self.point == now.point {
-            let both = self.file_system.as_ref().zip(now.file_system.as_ref());
-            both.is_some_and(|(before, now)| before != now)
+            match (&self.file_system, &now.file_system) {
+                (Some(before), Some(now)) => before != now,
+                _ => false,
+            }
         } else {
             !now.point.starts_with(&self.point)
         }
