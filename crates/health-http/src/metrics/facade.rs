@@ -61,11 +61,18 @@ pub fn publish(health: &Health) -> io::Result<()> {
 /// The name and the labels of a series.
 type Series = (&'static str, Vec<Label>);
 
+/// What the next update needs to know about a series.
+enum Published {
+    /// A counter, with its last value.
+    Counter(u64),
+    Gauge,
+}
+
 #[derive(Clone)]
 struct Publisher {
     node: WeakHealth,
-    /// The series of the last update, with the value of each counter. A gauge has `None`.
-    published: Arc<Mutex<HashMap<Series, Option<u64>>>>,
+    /// The series of the last update.
+    published: Arc<Mutex<HashMap<Series, Published>>>,
 }
 
 #[async_trait::async_trait]
@@ -90,26 +97,39 @@ impl Publisher {
             for sample in metric.samples {
                 let labels = sample.labels.iter().map(Label::from);
                 let series: Series = (name, labels.collect());
-                let before = previous.remove(&series).flatten().unwrap_or(0);
-                #[expect(
-                    clippy::cast_possible_truncation,
-                    clippy::cast_sign_loss,
-                    reason = "the facade counts in integers"
-                )]
-                let count = (kind == MetricKind::Counter).then_some(sample.value as u64);
-                match count {
-                    // `absolute` would ignore a counter that restarted at 0, until it passed its old value.
-                    Some(count) => counter!(name, series.1.iter())
-                        .increment(count.checked_sub(before).unwrap_or(count)),
-                    None => gauge!(name, series.1.iter()).set(sample.value),
-                }
-                published.insert(series, count);
+                let before = previous.remove(&series);
+                let current = if kind == MetricKind::Counter {
+                    publish_counter(&series, sample.value, before.as_ref())
+                } else {
+                    gauge!(name, series.1.iter()).set(sample.value);
+                    Published::Gauge
+                };
+                published.insert(series, current);
             }
         }
-        for ((name, labels), _) in previous.into_iter().filter(|(_, count)| count.is_none()) {
-            // For most gauges 0 would be a claim, such as "no lag".
-            let is_flag = matches!(name, "health_check_status" | "health_probe_passing");
-            gauge!(name, labels).set(if is_flag { 0.0 } else { f64::NAN });
+        for ((name, labels), ended) in previous {
+            if let Published::Gauge = ended {
+                // For most gauges 0 would be a claim, such as "no lag".
+                let is_flag = matches!(name, "health_check_status" | "health_probe_passing");
+                gauge!(name, labels).set(if is_flag { 0.0 } else { f64::NAN });
+            }
         }
     }
+}
+
+/// Increments a counter by its rise since the last update. `absolute` would ignore a counter that restarted at 0, until
+/// it passed its old value.
+fn publish_counter((name, labels): &Series, value: f64, before: Option<&Published>) -> Published {
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the facade counts in integers"
+    )]
+    let count = value as u64;
+    let rise = match before {
+        Some(&Published::Counter(before)) if before <= count => count - before,
+        _ => count,
+    };
+    counter!(*name, labels.iter()).increment(rise);
+    Published::Counter(count)
 }

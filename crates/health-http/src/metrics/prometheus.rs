@@ -37,20 +37,11 @@ pub struct HealthCollector {
 impl HealthCollector {
     /// Creates a collector for the metrics of `health`.
     pub fn new(health: &Health) -> Self {
-        // A registry uses descriptions only to detect conflicts of names, so they need no labels.
-        let describe = |metric: Metric| {
-            Desc::new(
-                metric.name.into(),
-                metric.help.into(),
-                Vec::new(),
-                HashMap::new(),
-            )
-        };
         // `describe` fails only for an invalid name or an empty help text, and both are constants of this crate.
         let metrics = built_in_metrics(health).into_iter();
         Self {
             health: health.clone(),
-            descriptions: metrics.flat_map(describe).collect(),
+            descriptions: metrics.flat_map(|metric| describe(&metric)).collect(),
         }
     }
 }
@@ -69,28 +60,18 @@ impl Collector for HealthCollector {
     }
 }
 
+/// A registry uses descriptions only to detect conflicts of names, so they need no labels.
+fn describe(metric: &Metric) -> Result<Desc, Error> {
+    Desc::new(
+        metric.name.into(),
+        metric.help.into(),
+        Vec::new(),
+        HashMap::new(),
+    )
+}
+
 /// Converts a metric without `GaugeVec` and `CounterVec`, which take six times as long for 1,000 checks.
 fn family(metric: Metric) -> MetricFamily {
-    let series = |sample: MetricSample| {
-        let mut series = proto::Metric::default();
-        let pairs = sample.labels.into_iter().map(|(name, value)| {
-            let mut pair = LabelPair::default();
-            pair.set_name(name.to_owned());
-            pair.set_value(value);
-            pair
-        });
-        series.set_label(pairs.collect());
-        if metric.kind == MetricKind::Counter {
-            let mut counter = Counter::default();
-            counter.set_value(sample.value);
-            series.set_counter(counter);
-        } else {
-            let mut gauge = Gauge::default();
-            gauge.set_value(sample.value);
-            series.set_gauge(gauge);
-        }
-        series
-    };
     let mut family = MetricFamily::default();
     family.set_name(metric.name.to_owned());
     family.set_help(metric.help.to_owned());
@@ -98,8 +79,30 @@ fn family(metric: Metric) -> MetricFamily {
         MetricKind::Counter => MetricType::COUNTER,
         _ => MetricType::GAUGE,
     });
-    family.set_metric(metric.samples.into_iter().map(series).collect());
+    let samples = metric.samples.into_iter();
+    family.set_metric(samples.map(|sample| series(sample, metric.kind)).collect());
     family
+}
+
+fn series(sample: MetricSample, kind: MetricKind) -> proto::Metric {
+    let mut series = proto::Metric::default();
+    let pairs = sample.labels.into_iter().map(|(name, value)| {
+        let mut pair = LabelPair::default();
+        pair.set_name(name.to_owned());
+        pair.set_value(value);
+        pair
+    });
+    series.set_label(pairs.collect());
+    if kind == MetricKind::Counter {
+        let mut counter = Counter::default();
+        counter.set_value(sample.value);
+        series.set_counter(counter);
+    } else {
+        let mut gauge = Gauge::default();
+        gauge.set_value(sample.value);
+        series.set_gauge(gauge);
+    }
+    series
 }
 
 /// What `/metrics` serves.

@@ -69,9 +69,6 @@ fn server_metrics(servers: &[Arc<Shared>]) -> Vec<Metric> {
     if servers.is_empty() {
         return Vec::new();
     }
-    let sum = |count: fn(ServerCounts) -> u64| {
-        to_f64(servers.iter().map(|server| count(server.counts())).sum())
-    };
     let open = servers
         .iter()
         .map(|server| server.open_connections() as u64);
@@ -81,12 +78,12 @@ fn server_metrics(servers: &[Arc<Shared>]) -> Vec<Metric> {
             "health_http_connections_accepted_total",
             "Connections accepted.",
         )
-        .value(sum(|counts| counts.accepted)),
+        .value(total(servers, |counts| counts.accepted)),
         Metric::counter(
             "health_http_connections_evicted_total",
             "Connections closed to make room for newer ones.",
         )
-        .value(sum(|counts| counts.evicted)),
+        .value(total(servers, |counts| counts.evicted)),
         Metric::counter(
             "health_http_connections_timed_out_total",
             "Connections closed at a time limit.",
@@ -94,16 +91,22 @@ fn server_metrics(servers: &[Arc<Shared>]) -> Vec<Metric> {
         .series(
             ["bound"],
             [
-                (["header"], sum(|counts| counts.timed_out_header)),
-                (["idle"], sum(|counts| counts.timed_out_idle)),
-                (["write"], sum(|counts| counts.timed_out_write)),
-                (["age"], sum(|counts| counts.timed_out_age)),
+                (["header"], total(servers, |counts| counts.timed_out_header)),
+                (["idle"], total(servers, |counts| counts.timed_out_idle)),
+                (["write"], total(servers, |counts| counts.timed_out_write)),
+                (["age"], total(servers, |counts| counts.timed_out_age)),
             ],
         ),
         Metric::counter(
             "health_http_accept_failures_total",
             "Failures to accept a connection.",
         )
-        .value(sum(|counts| counts.accept_failures)),
+        .value(total(servers, |counts| counts.accept_failures)),
     ]
+}
+
+/// The sum of one counter over the servers.
+#[cfg(feature = "server")]
+fn total(servers: &[Arc<Shared>], counter: fn(ServerCounts) -> u64) -> f64 {
+    to_f64(servers.iter().map(|server| counter(server.counts())).sum())
 }

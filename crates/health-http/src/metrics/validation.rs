@@ -38,10 +38,17 @@ pub(super) fn validate(
 /// The labels by which Prometheus identifies the series; `None` if they are invalid.
 fn series_key(sample: &MetricSample) -> Option<BTreeMap<&'static str, String>> {
     let mut labels: BTreeMap<_, _> = sample.labels.iter().cloned().collect();
-    let is_label = |name: &&str| is_identifier(name) && !name.starts_with("__");
-    let is_valid = labels.len() == sample.labels.len() && labels.keys().all(is_label);
+    let has_duplicates = labels.len() < sample.labels.len();
+    if has_duplicates || !labels.keys().all(|name| is_label_name(name)) {
+        return None;
+    }
     labels.retain(|_, value| !value.is_empty());
-    is_valid.then_some(labels)
+    Some(labels)
+}
+
+/// Prometheus reserves the names that begin with two underscores.
+fn is_label_name(name: &str) -> bool {
+    is_identifier(name) && !name.starts_with("__")
 }
 
 fn is_identifier(name: &str) -> bool {
