@@ -13,6 +13,7 @@
 //! | `health_node_start_time_seconds` | gauge | when the node started, in seconds since 1970 |
 //! | `health_probe_passing{probe}` | gauge | 1 if the probe passes, else 0 |
 //! | `health_check_status{check,impact,status}` | gauge | 1; only the current status of the check has a series |
+//! | `health_check_score{check}` | gauge | the [score](CheckState::score) of the check, 0 to 1 |
 //! | `health_check_consecutive_failures{check}` | gauge | unhealthy results in a row, up to the latest |
 //! | `health_check_duration_seconds{check}` | gauge | how long the latest run took; absent before the first |
 //! | `health_check_runs_total{check,outcome}` | counter | results by `healthy`, `degraded`, `unhealthy`, `timeout`, `panic` |
@@ -23,9 +24,10 @@
 //! | `health_http_connections_timed_out_total{bound}` | counter | connections closed at a time limit |
 //! | `health_http_accept_failures_total` | counter | failures to accept a connection |
 //!
-//! The status of a check that is switched off is `disabled`. A check that is unregistered has no series, and the
-//! counters of a check that is replaced start at 0. Each [extension](health_core::extension), such as a shutdown
-//! manager, a lag monitor or a cluster, adds the metrics that its crate lists.
+//! The status of a check that is switched off is `disabled`. A check has a score only while it is enabled and has a
+//! result. A check that is unregistered has no series, and the counters of a check that is replaced start at 0. Each
+//! [extension](health_core::extension), such as a shutdown manager, a lag monitor or a cluster, adds the metrics that
+//! its crate lists.
 
 #[cfg(feature = "metrics")]
 mod facade;
@@ -41,7 +43,7 @@ use std::{io, thread};
 use health_core::extension::{Metric, MetricSample};
 use health_core::integration::{WeakHealth, extension_metrics, spawn_thread, to_f64};
 use health_core::model::ReadinessOverride;
-use health_core::{Health, NodeStatus, Probe, Report, Status};
+use health_core::{CheckState, Health, NodeStatus, Probe, Report, Status};
 use tokio::runtime::Handle;
 
 #[cfg(feature = "metrics")]
@@ -98,16 +100,18 @@ pub fn observe(
             if known.insert(metric.name) {
                 let node = node.clone();
                 let name = metric.name;
-                let read = move || {
-                    let current = collect_weak(&node)
-                        .into_iter()
-                        .find(|metric| metric.name == name);
-                    current.map(|metric| metric.samples).unwrap_or_default()
-                };
-                register(&metric, Box::new(read));
+                register(&metric, Box::new(move || read_samples(&node, name)));
             }
         }
     })
+}
+
+/// The current samples of the metric `name`.
+fn read_samples(node: &WeakHealth, name: &str) -> Vec<MetricSample> {
+    let metric = collect_weak(node)
+        .into_iter()
+        .find(|metric| metric.name == name);
+    metric.map(|metric| metric.samples).unwrap_or_default()
 }
 
 /// A node that was dropped has no metrics.
@@ -125,7 +129,7 @@ fn update_periodically(
     update();
     let node = WeakHealth::new(health);
     let runtime = Handle::try_current();
-    let run = move || {
+    spawn_thread("health-metrics", move || {
         // The node must be read with the clock of its runtime, which a test may have paused.
         let _context = runtime.as_ref().map(Handle::enter);
         while node.upgrade().is_some() {
@@ -133,8 +137,7 @@ fn update_periodically(
             thread::sleep(UPDATE_INTERVAL);
         }
         update();
-    };
-    spawn_thread("health-metrics", run)
+    })
 }
 
 fn built_in_metrics(health: &Health) -> Vec<Metric> {
@@ -196,34 +199,34 @@ fn node_metrics(health: &Health, report: &Report) -> Vec<Metric> {
 }
 
 fn check_metrics(report: &Report) -> Vec<Metric> {
-    let checks = || report.checks.iter().map(|check| (check.name(), check));
-    let statuses = checks().map(|(name, check)| {
-        let status = if check.is_enabled() {
-            check.status().as_str()
-        } else {
-            "disabled"
-        };
-        ([name, check.spec().impact().as_str(), status], 1.0)
+    let checks = &report.checks;
+    let statuses = checks.iter().map(|check| {
+        let impact = check.spec().impact().as_str();
+        ([check.name(), impact, status_label(check)], 1.0)
     });
-    let failures = checks().map(|(name, check)| ([name], to_f64(check.consecutive_failures())));
-    let durations =
-        checks().filter_map(|(name, check)| Some(([name], check.latency()?.as_secs_f64())));
-    let runs = checks().flat_map(|(name, check)| {
-        let totals = &check.totals();
-        [
-            ([name, "healthy"], to_f64(totals.healthy)),
-            ([name, "degraded"], to_f64(totals.degraded)),
-            ([name, "unhealthy"], to_f64(totals.unhealthy)),
-            ([name, "timeout"], to_f64(totals.timeouts)),
-            ([name, "panic"], to_f64(totals.panics)),
-        ]
-    });
+    // The score is 0 before the first result, and frozen while the check is disabled. Both would raise false alerts.
+    let scores = checks
+        .iter()
+        .filter(|check| check.is_enabled() && check.runs() > 0)
+        .map(|check| ([check.name()], check.score()));
+    let failures = checks
+        .iter()
+        .map(|check| ([check.name()], to_f64(check.consecutive_failures())));
+    let durations = checks
+        .iter()
+        .filter_map(|check| Some(([check.name()], check.latency()?.as_secs_f64())));
+    let runs = checks.iter().flat_map(|check| runs_by_outcome(check));
     vec![
         Metric::gauge(
             "health_check_status",
             "1 for the current status of the check.",
         )
         .series(["check", "impact", "status"], statuses),
+        Metric::gauge(
+            "health_check_score",
+            "The share of healthy results in the history of the check, 0 to 1.",
+        )
+        .series(["check"], scores),
         Metric::gauge(
             "health_check_consecutive_failures",
             "Unhealthy results in a row, up to the latest.",
@@ -236,5 +239,25 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
         .series(["check"], durations),
         Metric::counter("health_check_runs_total", "Results of the check.")
             .series(["check", "outcome"], runs),
+    ]
+}
+
+fn status_label(check: &CheckState) -> &'static str {
+    if check.is_enabled() {
+        check.status().as_str()
+    } else {
+        "disabled"
+    }
+}
+
+fn runs_by_outcome(check: &CheckState) -> [([&str; 2], f64); 5] {
+    let name = check.name();
+    let totals = check.totals();
+    [
+        ([name, "healthy"], to_f64(totals.healthy)),
+        ([name, "degraded"], to_f64(totals.degraded)),
+        ([name, "unhealthy"], to_f64(totals.unhealthy)),
+        ([name, "timeout"], to_f64(totals.timeouts)),
+        ([name, "panic"], to_f64(totals.panics)),
     ]
 }

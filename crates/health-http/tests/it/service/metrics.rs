@@ -42,6 +42,8 @@ health_check_runs_total{check="queue",outcome="healthy"} 0
 health_check_runs_total{check="queue",outcome="panic"} 0
 health_check_runs_total{check="queue",outcome="timeout"} 0
 health_check_runs_total{check="queue",outcome="unhealthy"} 0
+health_check_score{check="db"} 0
+health_check_score{check="queue"} 0.5
 health_check_status{check="db",impact="critical",status="unhealthy"} 1
 health_check_status{check="off",impact="non_critical",status="disabled"} 1
 health_check_status{check="queue",impact="non_critical",status="degraded"} 1
@@ -66,7 +68,7 @@ health_readiness_override{kind="stalled"} 0
 health_readiness_override{kind="stopping"} 0"#;
 
 #[tokio::test(start_paused = true)]
-async fn a_scrape_has_the_node_and_eight_series_for_each_check() {
+async fn a_scrape_has_the_node_and_nine_series_for_each_check() {
     let (health, service) = node();
     let db = check_fn("db", |_| async {
         tokio::time::sleep(Duration::from_millis(250)).await;
@@ -86,6 +88,24 @@ async fn a_scrape_has_the_node_and_eight_series_for_each_check() {
 
     health.unregister("db").unwrap();
     assert!(!samples(&service).await.contains("\"db\""));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_has_a_score_while_it_is_enabled_and_has_a_result() {
+    const SCORE: &str = r#"health_check_score{check="queue"}"#;
+    let (health, service) = node();
+    let queue = health
+        .register_reporter(ReporterSpec::new("queue"))
+        .unwrap();
+    health.start().unwrap();
+    assert!(!samples(&service).await.contains(SCORE));
+
+    queue.set_degraded("full");
+    queue.set_healthy();
+    assert!(samples(&service).await.contains(&format!("{SCORE} 0.75\n")));
+
+    health.disable("queue").unwrap();
+    assert!(!samples(&service).await.contains(SCORE));
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! promtool checks the files and a scrape.
+//! promtool checks the files, the rules in the guide to metrics, and a scrape.
 
 use super::file::folder;
 use super::program::run;
@@ -15,6 +15,47 @@ fn promtool_finds_no_fault_with_the_files() {
         let (good, output) = run("promtool", &arguments, "");
         assert!(good, "{output}");
     }
+}
+
+/// Only the node `a` and its check `db` have a low score that counts.
+const SCORE_TESTS: &str = r#"
+rule_files: [scores.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'health_node_score{instance="a"}', values: 0.5x15 }
+      - { series: 'health_node_score{instance="b"}', values: 0.75x15 }
+      - { series: 'health_check_score{instance="a", check="db"}', values: 0.8x15 }
+      - { series: 'health_check_status{instance="a", check="db", impact="critical"}', values: 1x15 }
+      - { series: 'health_check_score{instance="b", check="db"}', values: 0.9x15 }
+      - { series: 'health_check_score{instance="a", check="hint"}', values: 0x15 }
+      - { series: 'health_check_status{instance="a", check="hint", impact="informational"}', values: 1x15 }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: HealthNodeScoreLow, exp_alerts: [] }
+      - { eval_time: 9m, alertname: HealthCheckScoreLow, exp_alerts: [] }
+      - eval_time: 11m
+        alertname: HealthNodeScoreLow
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations: { summary: the health score of a is 0.5 }
+      - eval_time: 11m
+        alertname: HealthCheckScoreLow
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, check: db }
+            exp_annotations: { summary: the score of check db on a is 0.8 }
+"#;
+
+#[test]
+fn the_alerts_of_the_guide_fire_for_low_scores() {
+    let guide = include_str!("../../../../../docs/metrics.md");
+    let (_, rest) = guide.split_once("```yaml\n").unwrap();
+    let (rules, _) = rest.split_once("```").unwrap();
+    let directory = Directory::new("scores");
+    std::fs::write(directory.path("scores.yml"), rules).unwrap();
+    let tests = directory.path("scores.test.yml");
+    std::fs::write(&tests, SCORE_TESTS).unwrap();
+    let (good, output) = run("promtool", &["test", "rules", tests.to_str().unwrap()], "");
+    assert!(good, "{output}");
 }
 
 #[test]
@@ -44,6 +85,8 @@ fn promtool_finds_no_fault_with_a_scrape() {
         "health_shutdown_phase",
         "health_http_connections ",
         "health_node_info",
+        "health_node_score ",
+        "health_check_score{",
         "health_lag_seconds",
     ] {
         assert!(scrape.contains(part), "{part} is missing in {scrape}");
