@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use health_checks::system::{DescriptorCheck, DiskCheck, MemoryCheck};
+use health_checks::system::{CpuUsageCheck, DescriptorCheck, DiskCheck, MemoryCheck};
 use health_core::{CheckExt, Outcome, Registration, blocking_fn, check_fn};
 
 use crate::check_flag::CheckFlag;
@@ -36,6 +36,8 @@ fn own() -> Vec<Registration> {
     vec![
         // Uses the memory limit of the container, if there is one.
         MemoryCheck::new().into(),
+        // Degraded while the process uses nearly all of the container's CPU quota, or of its cores.
+        CpuUsageCheck::new().into(),
         DiskCheck::new(std::env::temp_dir()).into(),
         DescriptorCheck::new().into(),
     ]

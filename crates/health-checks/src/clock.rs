@@ -10,6 +10,11 @@ pub(crate) fn instant() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
+/// The monotonic clock of the system, which a test cannot pause. Use it for a comparison with CPU time.
+pub(crate) fn real_instant() -> Instant {
+    Instant::now()
+}
+
 /// The milliseconds since `begin`, to the microsecond.
 pub(crate) fn since_ms(begin: Instant) -> f64 {
     millis(instant().saturating_duration_since(begin))

@@ -37,7 +37,7 @@
 //! | feature | what it checks |
 //! |---|---|
 //! | (none) | [any number that the service already has](gauge()) |
-//! | `system` (default) | [memory](system::MemoryCheck), [disk](system::DiskCheck), [load](system::CpuLoadCheck) and [file descriptors](system::DescriptorCheck) |
+//! | `system` (default) | [memory](system::MemoryCheck), [disk](system::DiskCheck), [CPU usage](system::CpuUsageCheck), [load](system::CpuLoadCheck) and [file descriptors](system::DescriptorCheck) |
 //! | `net` | [TCP ports](net::TcpCheck) and [DNS](net::DnsCheck) |
 //! | `http` | [HTTP endpoints](http::HttpCheck) and [certificates](http::CertificateCheck) |
 //! | `time` | [clock drift](time::NtpDriftCheck), measured against NTP servers |
@@ -121,3 +121,8 @@ pub mod tls;
 
 pub use gauge::{gauge, gauge_async};
 pub use invalid::InvalidSettings;
+
+// Compiles the example of the README.
+#[cfg(all(doctest, feature = "system"))]
+#[doc = include_str!("../README.md")]
+mod readme {}

@@ -1,4 +1,4 @@
-//! Reads the memory of the cgroups that hold this process, and their limits.
+//! Reads the memory, the memory limits and the CPU quotas of the cgroups that hold this process.
 //!
 //! Supports versions 1 and 2, both at once, and mounts that show a part of the hierarchy. Where
 //! there are no cgroups, there is no limit.
@@ -6,7 +6,13 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use health_core::integration::to_f64;
+
 use super::mountinfo::MountInfo;
+
+// The names of the controllers. In version 1, each controller may have a separate hierarchy.
+const MEMORY: &str = "memory";
+const CPU: &str = "cpu";
 
 /// The memory of a cgroup that has a limit, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,8 +26,8 @@ pub(crate) struct GroupMemory {
 impl GroupMemory {
     /// Whether a larger part of the limit is used.
     fn is_fuller_than(self, other: Self) -> bool {
-        let product = |a: u64, b: u64| u128::from(a) * u128::from(b);
-        product(self.used, other.limit) > product(other.used, self.limit)
+        u128::from(self.used) * u128::from(other.limit)
+            > u128::from(other.used) * u128::from(self.limit)
     }
 }
 
@@ -33,16 +39,16 @@ enum Version {
 }
 
 impl Version {
-    /// The version of `mount`, if it is a hierarchy that may limit memory.
-    fn of(mount: &MountInfo<'_>) -> Option<Self> {
+    /// The version of `mount`, if it is a hierarchy that may have `controller`.
+    fn of(mount: &MountInfo<'_>, controller: &str) -> Option<Self> {
         match mount.kind {
             "cgroup2" => Some(Self::Two),
-            "cgroup" if mount.has_option("memory") => Some(Self::One),
+            "cgroup" if mount.has_option(controller) => Some(Self::One),
             _ => None,
         }
     }
 
-    /// The files with a limit. At `memory.max` the kernel kills a process, at `memory.high` it
+    /// The files with a memory limit. At `memory.max` the kernel kills a process, at `memory.high` it
     /// slows the processes down. Both harm a service.
     fn limit_files(self) -> &'static [&'static str] {
         match self {
@@ -74,7 +80,7 @@ impl Version {
 /// limit below `machine`, the memory of the machine. `root` is `/`, or a temporary directory in tests.
 pub(super) fn fullest_group(root: &Path, machine: u64) -> io::Result<Option<GroupMemory>> {
     let mut fullest = None;
-    for (directory, version) in groups(root)? {
+    for (directory, version) in groups(root, MEMORY)? {
         if let Some(group) = group_memory(&directory, version, machine)?
             && fullest.is_none_or(|fullest| group.is_fuller_than(fullest))
         {
@@ -86,20 +92,29 @@ pub(super) fn fullest_group(root: &Path, machine: u64) -> io::Result<Option<Grou
 
 /// Like [`fullest_group`], but only the innermost group. The outer ones also hold other services.
 pub(super) fn own_group(root: &Path, machine: u64) -> io::Result<Option<GroupMemory>> {
-    match groups(root)?.first() {
+    match groups(root, MEMORY)?.first() {
         Some((directory, version)) => group_memory(directory, *version, machine),
         None => Ok(None),
     }
 }
 
-/// The directories of the visible groups that hold this process, innermost first, in the hierarchy that accounts for
-/// memory. If version 1 accounts for memory, version 2 does not.
-fn groups(root: &Path) -> io::Result<Vec<(PathBuf, Version)>> {
+/// The lowest CPU quota of the groups that hold this process, in cores. `None` if no visible group has a quota.
+pub(super) fn cpu_quota(root: &Path) -> io::Result<Option<f64>> {
+    let mut quotas = Vec::new();
+    for (directory, version) in groups(root, CPU)? {
+        quotas.extend(group_quota(&directory, version)?);
+    }
+    Ok(quotas.into_iter().reduce(f64::min))
+}
+
+/// The directories of the visible groups that hold this process, innermost first, in the hierarchy that has
+/// `controller`. If version 1 has a controller, version 2 does not.
+fn groups(root: &Path, controller: &str) -> io::Result<Vec<(PathBuf, Version)>> {
     let membership = read(&root.join("proc/self/cgroup"))?;
     let table = read(&root.join("proc/self/mountinfo"))?;
-    let mounts = visible_hierarchies(&table);
+    let mounts = visible_hierarchies(&table, controller);
     for version in [Version::One, Version::Two] {
-        if let Some((point, group)) = locate(&membership, &mounts, version) {
+        if let Some((point, group)) = locate(&membership, &mounts, version, controller) {
             let point = root.join(point.strip_prefix("/").unwrap_or(point));
             let directories = group.ancestors().map(|group| (point.join(group), version));
             return Ok(directories.collect());
@@ -114,19 +129,19 @@ fn group_memory(
     version: Version,
     machine: u64,
 ) -> io::Result<Option<GroupMemory>> {
-    let number = |file: &str| read(&directory.join(file)).map(|text| parse(&text));
     let mut limit = machine;
     for file in version.limit_files() {
-        limit = number(file)?.unwrap_or(limit).min(limit);
+        limit = read_number(directory, file)?.unwrap_or(limit).min(limit);
     }
     if limit == machine {
         return Ok(None);
     }
     let file = version.usage_file();
-    let usage = number(file)?.ok_or_else(|| io::Error::other(format!("{file} is not readable")))?;
+    let usage = read_number(directory, file)?
+        .ok_or_else(|| io::Error::other(format!("{file} is not readable")))?;
     // Version 1 does not report which part of the kernel's memory is reclaimable. Most of it is: the cache of
     // directories grows until the group is at its limit.
-    let kernel = number("memory.kmem.usage_in_bytes")?.unwrap_or(0);
+    let kernel = read_number(directory, "memory.kmem.usage_in_bytes")?.unwrap_or(0);
     let stat = read(&directory.join("memory.stat"))?;
     let reclaimable = stat
         .lines()
@@ -138,6 +153,33 @@ fn group_memory(
     Ok(Some(GroupMemory { used, limit }))
 }
 
+/// The CPU quota of one group, in cores: the CPU time that it may use in each period, divided by the period.
+fn group_quota(directory: &Path, version: Version) -> io::Result<Option<f64>> {
+    match version {
+        Version::One => {
+            let quota = read(&directory.join("cpu.cfs_quota_us"))?;
+            let period = read(&directory.join("cpu.cfs_period_us"))?;
+            Ok(parse_quota(&quota, &period))
+        }
+        Version::Two => {
+            let max = read(&directory.join("cpu.max"))?;
+            let (quota, period) = max.split_once(' ').unwrap_or_default();
+            Ok(parse_quota(quota, period))
+        }
+    }
+}
+
+/// A quota in cores; `None` for "no quota", which is `-1` in version 1 and `max` in version 2.
+fn parse_quota(quota: &str, period: &str) -> Option<f64> {
+    let quota = parse(quota)?;
+    let period = parse(period)?;
+    (quota > 0 && period > 0).then(|| to_f64(quota) / to_f64(period))
+}
+
+fn read_number(directory: &Path, file: &str) -> io::Result<Option<u64>> {
+    Ok(parse(&read(&directory.join(file))?))
+}
+
 /// The text of a file; empty if the file does not exist.
 fn read(path: &Path) -> io::Result<String> {
     match std::fs::read(path) {
@@ -147,17 +189,17 @@ fn read(path: &Path) -> io::Result<String> {
     }
 }
 
-/// A number of bytes; `None` for `max`, which means no limit. Version 1 writes "no limit" as a
+/// A number; `None` for `max`, which means no limit. Version 1 writes "no memory limit" as a
 /// number that is larger than any machine's memory.
 fn parse(text: &str) -> Option<u64> {
     text.trim().parse().ok()
 }
 
-/// The mounts of hierarchies that may limit memory, without those that are covered by a later one at the same point.
-fn visible_hierarchies(table: &str) -> Vec<MountInfo<'_>> {
+/// The mounts of hierarchies that may have `controller`, except those covered by a later one at the same point.
+fn visible_hierarchies<'a>(table: &'a str, controller: &str) -> Vec<MountInfo<'a>> {
     let mounts = table.lines().filter_map(MountInfo::parse);
     let mut visible: Vec<MountInfo<'_>> = Vec::new();
-    for mount in mounts.filter(|mount| Version::of(mount).is_some()) {
+    for mount in mounts.filter(|mount| Version::of(mount, controller).is_some()) {
         visible.retain(|earlier| earlier.point != mount.point);
         visible.push(mount);
     }
@@ -169,11 +211,12 @@ fn locate<'a>(
     membership: &'a str,
     mounts: &'a [MountInfo<'_>],
     version: Version,
+    controller: &str,
 ) -> Option<(&'a Path, &'a Path)> {
-    let group = group(membership, version)?;
+    let group = group(membership, version, controller)?;
     let mut candidates = mounts
         .iter()
-        .filter(|mount| Version::of(mount) == Some(version));
+        .filter(|mount| Version::of(mount, controller) == Some(version));
     for mount in candidates.clone() {
         // The path of a group outside of the cgroup namespace begins with `..`.
         if let Ok(below) = group.strip_prefix(&mount.root)
@@ -187,14 +230,14 @@ fn locate<'a>(
 }
 
 /// The path of the group that this process is in, from lines of `id:controllers:path`.
-fn group(membership: &str, version: Version) -> Option<&Path> {
+fn group<'a>(membership: &'a str, version: Version, controller: &str) -> Option<&'a Path> {
     membership.lines().find_map(|line| {
         let mut fields = line.splitn(3, ':');
         let id = fields.next()?;
         let controllers = fields.next()?;
         let path = fields.next()?;
         let holds = match version {
-            Version::One => controllers.split(',').any(|name| name == "memory"),
+            Version::One => controllers.split(',').any(|name| name == controller),
             Version::Two => id == "0" && controllers.is_empty(),
         };
         holds.then(|| Path::new(path))
@@ -461,6 +504,80 @@ mod tests {
         assert_eq!(limit(), 2000);
         fs::write(machine.path().join("proc/self/cgroup"), "0::/b\n").unwrap();
         assert_eq!(limit(), 7);
+    }
+
+    fn quota(membership: &str, mounts: &[&str], files: &str) -> Option<f64> {
+        let machine = machine_with_process(membership, mounts, files);
+        cpu_quota(machine.path()).unwrap()
+    }
+
+    #[test]
+    fn the_lowest_cpu_quota_of_version_2_applies() {
+        let none = "max 100000";
+        for (inner, outer, cores) in [
+            (none, none, None),
+            ("50000 100000", none, Some(0.5)),
+            (none, "150000 100000", Some(1.5)),
+            ("400000 100000", "200000 100000", Some(2.0)),
+            // The longer period has the larger number, and the lower quota.
+            ("250000 1000000", "50000 100000", Some(0.25)),
+            ("0 100000", "50000 0", None),
+            ("nonsense", "50000", None),
+        ] {
+            let files = format!(
+                "sys/fs/cgroup/pod/cpu.max = {outer}
+                 sys/fs/cgroup/pod/app/cpu.max = {inner}"
+            );
+            let found = quota("0::/pod/app", &[MOUNT_2], &files);
+            assert_eq!(found, cores, "{inner} in {outer}");
+        }
+    }
+
+    #[test]
+    fn the_lowest_cpu_quota_of_version_1_applies() {
+        let membership = "4:memory:/other\n3:cpuset:/other\n2:cpuacct:/other\n1:cpu:/pod/app\n0::/";
+        let unified = "41 31 0:38 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw";
+        for (inner, outer, cores) in [
+            (-1, -1, None),
+            (50_000, -1, Some(0.5)),
+            (-1, 150_000, Some(1.5)),
+            (50_000, 150_000, Some(0.5)),
+        ] {
+            let files = format!(
+                "sys/fs/cgroup/cpu/pod/cpu.cfs_quota_us = {outer}
+                 sys/fs/cgroup/cpu/pod/cpu.cfs_period_us = 100000
+                 sys/fs/cgroup/cpu/pod/app/cpu.cfs_quota_us = {inner}
+                 sys/fs/cgroup/cpu/pod/app/cpu.cfs_period_us = 100000"
+            );
+            let found = quota(membership, &[MOUNT_1, MOUNT_CPU, unified], &files);
+            assert_eq!(found, cores, "{inner} in {outer}");
+        }
+    }
+
+    #[test]
+    fn the_cpu_quota_of_a_container() {
+        let files = "sys/fs/cgroup/cpu,cpuacct/cpu.cfs_quota_us = 50000
+                     sys/fs/cgroup/cpu,cpuacct/cpu.cfs_period_us = 100000
+                     sys/fs/cgroup/cpu.max = 25000 100000";
+        let cpuset = "33 31 0:30 / /sys/fs/cgroup/cpuset ro - cgroup cgroup rw,cpuset";
+        // In a cgroup namespace, and without one.
+        for group in ["/", "/docker/4f"] {
+            let membership = format!("3:cpuset:/\n2:cpu,cpuacct:{group}");
+            let mount = format!(
+                "32 31 0:29 {group} /sys/fs/cgroup/cpu,cpuacct ro - cgroup cgroup rw,cpu,cpuacct"
+            );
+            let found = quota(&membership, &[cpuset, &mount], files);
+            assert_eq!(found, Some(0.5), "{group}");
+        }
+        assert_eq!(quota("0::/", &[MOUNT_2], files), Some(0.25));
+    }
+
+    #[test]
+    fn a_missing_cpu_quota_is_no_limit_and_an_unreadable_one_is_an_error() {
+        let machine = machine_with_process("0::/app", &[MOUNT_2], "");
+        assert_eq!(cpu_quota(machine.path()).unwrap(), None);
+        fs::create_dir_all(machine.path().join("sys/fs/cgroup/app/cpu.max")).unwrap();
+        assert!(cpu_quota(machine.path()).is_err());
     }
 
     #[test]

@@ -17,7 +17,8 @@ const MAX_LIMIT: f64 = 100_000.0;
 /// core, all cores are busy and no task waits.
 ///
 /// In a container, too, the check compares the load of the whole machine with all cores of the machine. A container's
-/// CPU limit has no effect on it.
+/// CPU limit has no effect on it. To notice a container that is throttled at that limit, use
+/// [`CpuUsageCheck`](super::CpuUsageCheck).
 ///
 /// The check is degraded from a five-minute average of 2 per core, and unhealthy from 4. At 2, the alert
 /// `NodeSystemSaturation` of [node-exporter's mixin] warns. The check is registered as `cpu-load`, and runs every 60 s

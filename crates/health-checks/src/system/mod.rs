@@ -5,6 +5,7 @@
 
 mod cgroup;
 mod cpu_load;
+mod cpu_usage;
 mod descriptors;
 mod disk;
 mod memory;
@@ -16,6 +17,7 @@ mod space;
 mod writable;
 
 pub use cpu_load::CpuLoadCheck;
+pub use cpu_usage::CpuUsageCheck;
 pub use descriptors::DescriptorCheck;
 pub use disk::DiskCheck;
 pub use memory::MemoryCheck;

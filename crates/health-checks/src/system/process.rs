@@ -1,6 +1,9 @@
-//! Measures the memory and the file descriptors of this process.
+//! Measures the memory, the CPU time and the file descriptors of this process.
 
 use std::io;
+use std::time::Duration;
+
+use health_core::integration::to_f64;
 
 /// Anonymous memory in bytes, resident or swapped out: heap, stacks, and changed private copies
 /// of files. Mapped files are not part of it, as the kernel drops their pages when it needs room,
@@ -14,14 +17,37 @@ pub(super) fn memory() -> io::Result<u64> {
 
 #[cfg(target_os = "linux")]
 fn anonymous(status: &str) -> Option<u64> {
-    let bytes = |key| {
-        let value = status.lines().find_map(|line| line.strip_prefix(key))?;
-        let kibibytes: u64 = value.strip_suffix("kB")?.trim().parse().ok()?;
-        kibibytes.checked_mul(1024)
-    };
     // Sandboxes such as gVisor report only the sum.
-    let resident = bytes("RssAnon:").or_else(|| bytes("VmRSS:"))?;
-    resident.checked_add(bytes("VmSwap:").unwrap_or(0))
+    let resident = field_bytes(status, "RssAnon:").or_else(|| field_bytes(status, "VmRSS:"))?;
+    resident.checked_add(field_bytes(status, "VmSwap:").unwrap_or(0))
+}
+
+/// Parses the line of `status` that begins with `key`, such as `VmSwap:  12 kB`.
+#[cfg(target_os = "linux")]
+fn field_bytes(status: &str, key: &str) -> Option<u64> {
+    let value = status.lines().find_map(|line| line.strip_prefix(key))?;
+    let kibibytes: u64 = value.strip_suffix("kB")?.trim().parse().ok()?;
+    kibibytes.checked_mul(1024)
+}
+
+/// The CPU time of all threads since the process started, in user and kernel mode.
+#[cfg(target_os = "linux")]
+pub(super) fn cpu_time() -> io::Result<Duration> {
+    use rustix::time::{ClockId, clock_gettime};
+
+    Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).map_err(io::Error::other)
+}
+
+/// The number of cores that the process may run on, as its cpuset and its affinity allow.
+pub(super) fn cores() -> io::Result<f64> {
+    // `available_parallelism` would round a quota of 1.5 cores down to 1. It also reads the affinity of the calling
+    // thread, which may be pinned to one core. This reads that of the main thread.
+    #[cfg(target_os = "linux")]
+    if let Ok(cores) = rustix::thread::sched_getaffinity(Some(rustix::process::getpid())) {
+        return Ok(f64::from(cores.count()));
+    }
+    let cores = std::thread::available_parallelism()?;
+    Ok(to_f64(cores.get() as u64))
 }
 
 /// The number of open descriptors.
@@ -43,6 +69,11 @@ pub(super) fn memory() -> io::Result<u64> {
 }
 
 #[cfg(not(target_os = "linux"))]
+pub(super) fn cpu_time() -> io::Result<Duration> {
+    read(|process| Some(process.accumulated_cpu_time())).map(Duration::from_millis)
+}
+
+#[cfg(not(target_os = "linux"))]
 pub(super) fn descriptors() -> io::Result<u64> {
     read(|process| Some(process.open_files()? as u64))
 }
@@ -53,8 +84,8 @@ fn read(value: fn(&sysinfo::Process) -> Option<u64>) -> io::Result<u64> {
 
     let pid = sysinfo::get_current_pid().map_err(io::Error::other)?;
     let mut system = System::new();
-    let memory = ProcessRefreshKind::nothing().with_memory();
-    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), true, memory);
+    let kind = ProcessRefreshKind::nothing().with_memory().with_cpu();
+    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), true, kind);
     let value = system.process(pid).and_then(value);
     value.ok_or_else(|| io::ErrorKind::Unsupported.into())
 }

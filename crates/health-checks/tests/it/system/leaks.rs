@@ -1,6 +1,6 @@
 //! The checks leave the process as it is.
 
-use health_checks::system::{CpuLoadCheck, DescriptorCheck, DiskCheck, MemoryCheck};
+use health_checks::system::{CpuLoadCheck, CpuUsageCheck, DescriptorCheck, DiskCheck, MemoryCheck};
 use health_core::Registration;
 
 use crate::harness::{alone, leaks_nothing};
@@ -12,6 +12,7 @@ fn all() -> Vec<Registration> {
         MemoryCheck::of_process(u64::MAX).into(),
         DiskCheck::new("/dev/shm").into(),
         CpuLoadCheck::new().limits(1e5, 1e5).into(),
+        CpuUsageCheck::new().limits(1.0, f64::INFINITY).into(),
         DescriptorCheck::new().into(),
     ]
 }

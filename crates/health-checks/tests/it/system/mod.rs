@@ -2,6 +2,8 @@
 
 #[cfg(target_os = "linux")]
 mod cgroup;
+#[cfg(target_os = "linux")]
+mod cpu_quota;
 mod disk;
 mod leaks;
 mod machine;

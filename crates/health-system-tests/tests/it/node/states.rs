@@ -13,7 +13,15 @@ fn it_is_ready_and_shows_its_flags() {
     for path in ["/health", "/live", "/startup"] {
         node.wait_for(path, 200);
     }
-    let all = ["disk", "lag", "memory", "noop-1", "noop-3", "worker"];
+    let all = [
+        "cpu-usage",
+        "disk",
+        "lag",
+        "memory",
+        "noop-1",
+        "noop-3",
+        "worker",
+    ];
     let body = node.wait_until("/health", |_, body| {
         all.iter().all(|name| body.contains(name))
     });
