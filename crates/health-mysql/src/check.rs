@@ -7,8 +7,8 @@ use async_trait::async_trait;
 #[cfg(feature = "mysql_async")]
 use health_checks::InvalidSettings;
 use health_checks::server::{
-    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, PoolMonitor, ServerError,
-    ServerState, StatusLimits, judge,
+    self, ConnectionUsage, DatabaseRole, ErrorKind, Expectations, PoolMonitor, ReplicationState,
+    ServerError, ServerState, StatusLimits, judge,
 };
 use health_core::integration::lock;
 use health_core::{Check, CheckContext, Outcome, Registration};
@@ -194,11 +194,11 @@ impl MysqlCheck {
         }
         if expected_role.is_some() && status.is_group_secondary() {
             state.role = Some(DatabaseRole::Replica);
-            state.replicating = Some(true);
+            state.replication = Some(ReplicationState::Running);
         } else if expected_role.is_some() {
             let version: String = variables.value(3)?;
             let channels = Channel::query(&self.source, &version, deadline).await?;
-            (state.role, state.replicating) = role(&channels);
+            (state.role, state.replication) = role(&channels);
         }
         Ok(())
     }
@@ -245,13 +245,17 @@ fn writable(read_only: &str, innodb_read_only: &str) -> Result<(), &'static str>
     }
 }
 
-/// The role of a server with these channels, and whether all of them replicate.
-fn role(channels: &[Channel]) -> (Option<DatabaseRole>, Option<bool>) {
+/// The role of a server with these channels, and the state of its replication, which runs only if all channels do.
+fn role(channels: &[Channel]) -> (Option<DatabaseRole>, Option<ReplicationState>) {
     if channels.is_empty() {
         return (Some(DatabaseRole::Primary), None);
     }
-    let replicate = channels.iter().all(Channel::runs);
-    (Some(DatabaseRole::Replica), Some(replicate))
+    let replication = if channels.iter().all(Channel::runs) {
+        ReplicationState::Running
+    } else {
+        ReplicationState::Stopped
+    };
+    (Some(DatabaseRole::Replica), Some(replication))
 }
 
 #[cfg(test)]
@@ -276,6 +280,7 @@ mod tests {
     #[test]
     fn roles() {
         use DatabaseRole::{Primary, Replica};
+        use ReplicationState::{Running, Stopped};
         let channel = |receives, applies| Channel {
             receives,
             applies,
@@ -283,10 +288,10 @@ mod tests {
         };
         for (channels, expected) in [
             (vec![], (Some(Primary), None)),
-            (vec![channel(true, true)], (Some(Replica), Some(true))),
+            (vec![channel(true, true)], (Some(Replica), Some(Running))),
             (
                 vec![channel(true, true), channel(true, false)],
-                (Some(Replica), Some(false)),
+                (Some(Replica), Some(Stopped)),
             ),
         ] {
             assert_eq!(role(&channels), expected, "{channels:?}");

@@ -239,17 +239,23 @@ fn state(answer: &ResultSet) -> Option<ServerState> {
     let [recovery, read_only, connections @ ..] = columns.as_slice() else {
         return (columns == ["1"]).then_some(state);
     };
-    let is_replica = parse_bool(recovery, "t", "f")?;
-    let is_read_only = parse_bool(read_only, "on", "off")?;
-    state.role = Some(if is_replica {
-        DatabaseRole::Replica
+    let role = match *recovery {
+        "t" => DatabaseRole::Replica,
+        "f" => DatabaseRole::Primary,
+        _ => return None,
+    };
+    let is_read_only = match *read_only {
+        "on" => true,
+        "off" => false,
+        _ => return None,
+    };
+    state.role = Some(role);
+    state.writable = Some(if role == DatabaseRole::Replica {
+        Err("it is a replica")
+    } else if is_read_only {
+        Err("default_transaction_read_only is on")
     } else {
-        DatabaseRole::Primary
-    });
-    state.writable = Some(match (is_replica, is_read_only) {
-        (true, _) => Err("it is a replica"),
-        (false, true) => Err("default_transaction_read_only is on"),
-        (false, false) => Ok(()),
+        Ok(())
     });
     state.connections = match connections {
         [] => None,
@@ -261,10 +267,6 @@ fn state(answer: &ResultSet) -> Option<ServerState> {
         _ => return None,
     };
     Some(state)
-}
-
-fn parse_bool(text: &str, yes: &str, no: &str) -> Option<bool> {
-    (text == yes || text == no).then_some(text == yes)
 }
 
 #[cfg(test)]

@@ -52,20 +52,38 @@ where
         let sample = SampleGuard {
             recorder: self.recorder.clone(),
             started: self.recorder.now(),
-            is_ok: Some(true),
+            state: RequestState::Pending,
         };
         let response = self.inner.call(request);
         Box::pin(async move {
             let mut sample = sample;
             let response = response.await;
-            sample.is_ok = match &response {
-                Ok(response) if response.extensions().get::<HealthResponse>().is_some() => None,
-                Ok(response) => Some(!response.status().is_server_error()),
-                Err(_) => Some(false),
-            };
+            sample.state = RequestState::from_result(&response);
             drop(sample);
             response
         })
+    }
+}
+
+/// What has become of a request.
+#[derive(Clone, Copy)]
+enum RequestState {
+    /// There is no response yet. A request that is dropped in this state was cancelled, or its handler panicked.
+    Pending,
+    Succeeded,
+    /// The service returned an error, or a 5xx status.
+    Failed,
+    /// The response is one of `health-http`, and is not recorded.
+    Probe,
+}
+
+impl RequestState {
+    fn from_result<B, E>(result: &Result<Response<B>, E>) -> Self {
+        match result {
+            Ok(response) if response.extensions().get::<HealthResponse>().is_some() => Self::Probe,
+            Ok(response) if !response.status().is_server_error() => Self::Succeeded,
+            _ => Self::Failed,
+        }
     }
 }
 
@@ -73,16 +91,17 @@ where
 struct SampleGuard {
     recorder: RateRecorder,
     started: Duration,
-    /// `None` for a probe, which is not recorded.
-    is_ok: Option<bool>,
+    state: RequestState,
 }
 
 impl Drop for SampleGuard {
     fn drop(&mut self) {
-        if let Some(is_ok) = self.is_ok {
-            let latency = self.recorder.now().saturating_sub(self.started);
-            self.recorder
-                .record(is_ok && !std::thread::panicking(), latency);
-        }
+        let is_ok = match self.state {
+            RequestState::Pending | RequestState::Succeeded => !std::thread::panicking(),
+            RequestState::Failed => false,
+            RequestState::Probe => return,
+        };
+        let latency = self.recorder.now().saturating_sub(self.started);
+        self.recorder.record(is_ok, latency);
     }
 }

@@ -48,12 +48,21 @@ pub struct ServerState {
     pub writable: Option<Result<(), &'static str>>,
     /// The role in replication.
     pub role: Option<DatabaseRole>,
-    /// Whether a replica receives changes.
-    pub replicating: Option<bool>,
+    /// The state of a replica's replication.
+    pub replication: Option<ReplicationState>,
     /// The connections in use, and their limit.
     pub connections: Option<ConnectionUsage>,
     /// Whether the connection uses TLS.
     pub tls: Option<&'static str>,
+}
+
+/// Whether a replica follows its primary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplicationState {
+    /// The replica receives and applies changes.
+    Running,
+    /// The replica has stopped receiving or applying changes.
+    Stopped,
 }
 
 /// The connections of a database.
@@ -96,11 +105,15 @@ fn judge_writable(name: &str, writable: Option<Result<(), &'static str>>) -> Ass
 }
 
 fn judge_replication(name: &str, expected: DatabaseRole, state: &ServerState) -> Assessment {
-    match (state.role, state.replicating) {
-        (Some(DatabaseRole::Replica), Some(false)) if expected == DatabaseRole::Replica => (
-            Status::Unhealthy,
-            format!("{name} is a replica, but its replication has stopped"),
-        ),
+    match (state.role, state.replication) {
+        (Some(DatabaseRole::Replica), Some(ReplicationState::Stopped))
+            if expected == DatabaseRole::Replica =>
+        {
+            (
+                Status::Unhealthy,
+                format!("{name} is a replica, but its replication has stopped"),
+            )
+        }
         (Some(role), _) => judge_role(name, expected, role),
         (None, _) => unknown(name, "its role"),
     }
@@ -138,12 +151,15 @@ fn judge_connections(
 fn details(state: &ServerState, outcome: Outcome) -> Outcome {
     let writable = state.writable.map(|writable| writable.is_ok());
     let role = state.role.map(|role| role.to_string());
+    let replicating = state
+        .replication
+        .map(|replication| replication == ReplicationState::Running);
     let outcome = outcome
         .detail("latency_ms", state.latency_ms)
         .detail_if_known("writable", writable)
         .detail_if_known("role", role)
         .detail_if_known("tls", state.tls)
-        .detail_if_known("replicating", state.replicating);
+        .detail_if_known("replicating", replicating);
     let Some(connections) = state.connections else {
         return outcome;
     };
@@ -197,6 +213,7 @@ mod tests {
     use super::*;
 
     use DatabaseRole::{Primary, Replica};
+    use ReplicationState::{Running, Stopped};
     use Status::{Degraded, Healthy, Unhealthy};
 
     fn expecting(writable: bool, role: Option<DatabaseRole>, connections: bool) -> Expectations {
@@ -214,8 +231,8 @@ mod tests {
             role: Some(role),
             ..bare.clone()
         };
-        let follows = |replicating: bool| ServerState {
-            replicating: Some(replicating),
+        let follows = |replication: ReplicationState| ServerState {
+            replication: Some(replication),
             ..role(Replica)
         };
         let writes = |writable: Result<(), &'static str>| ServerState {
@@ -261,7 +278,7 @@ mod tests {
             ),
             (
                 expecting(false, Some(Replica), false),
-                follows(true),
+                follows(Running),
                 Healthy,
                 "db responds, is a replica",
             ),
@@ -273,13 +290,13 @@ mod tests {
             ),
             (
                 expecting(false, Some(Replica), false),
-                follows(false),
+                follows(Stopped),
                 Unhealthy,
                 "db is a replica, but its replication has stopped",
             ),
             (
                 expecting(false, Some(Primary), false),
-                follows(false),
+                follows(Stopped),
                 Unhealthy,
                 "db is a replica where a primary is expected",
             ),
@@ -385,7 +402,7 @@ mod tests {
             latency_ms: 0.5,
             writable: Some(Err("it is a replica")),
             role: Some(Replica),
-            replicating: Some(true),
+            replication: Some(Running),
             connections: Some(ConnectionUsage {
                 used: 85,
                 limit: 100,

@@ -71,7 +71,8 @@ pub use {
     endpoints::connect_to_any,
     error::timed,
     expectations::{
-        Assessment, ConnectionUsage, Expectations, ServerState, judge, judge_role, worst,
+        Assessment, ConnectionUsage, Expectations, ReplicationState, ServerState, judge,
+        judge_role, worst,
     },
     pool::{Login, Pool, finish_login},
     pool_monitor::PoolMonitor,
