@@ -27,9 +27,11 @@ impl Endpoint {
     /// Like [`parse`](Self::parse), but returns `None` if `text` is invalid.
     pub(crate) fn try_parse(text: &str) -> Option<Self> {
         let (host, digits) = text.rsplit_once(':')?;
-        let is_number = digits.bytes().all(|b| b.is_ascii_digit());
-        let port = digits.parse().ok().filter(|_| is_number)?;
-        Self::new(host, port)
+        // `parse` accepts a sign.
+        if !digits.bytes().all(|b| b.is_ascii_digit()) {
+            return None;
+        }
+        Self::new(host, digits.parse().ok()?)
     }
 
     /// `host` is written as in a URL, with an IPv6 address in brackets.
@@ -89,10 +91,20 @@ fn is_ipv6(host: &str) -> bool {
 /// Displays user input in backticks, unless it may contain a credential.
 pub(crate) struct Quoted<'a>(pub(crate) &'a str);
 
+impl Quoted<'_> {
+    /// Whether the text has only the characters of a host and a port, and so is not a URL with a password.
+    fn is_safe_to_show(&self) -> bool {
+        (1..=MAX_NAME).contains(&self.0.len())
+            && self
+                .0
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | ':' | '-' | '[' | ']'))
+    }
+}
+
 impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | ':' | '-' | '[' | ']');
-        if self.0.len() <= MAX_NAME && !self.0.is_empty() && self.0.chars().all(plain) {
+        if self.is_safe_to_show() {
             write!(f, "`{}`", self.0)
         } else {
             f.write_str("the text")

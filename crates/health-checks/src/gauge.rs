@@ -112,11 +112,11 @@ where
     R: Reading,
     F: Future<Output = R> + Send + 'static,
 {
-    let read = move || -> ValueFuture<R::Number> {
+    let reader = Reader::Async(Box::new(move || {
         let reading = read();
         Box::pin(async move { reading.await.into_result() })
-    };
-    Gauge::new(name, Reader::Async(Box::new(read)))
+    }));
+    Gauge::new(name, reader)
 }
 
 /// A check that compares a number with limits. Create one with [`gauge()`] or [`gauge_async`].
@@ -244,16 +244,19 @@ impl<N: Number> Rules<N> {
             format!("{} is {value}", self.subject)
         };
         let below = if counts { "fewer than" } else { "less than" };
-        let worst = [(self.upper, below), (self.lower, "at least")]
-            .into_iter()
-            .filter_map(|(limits, bound)| Some((limits?.judge(number), bound)))
-            .max_by_key(|((status, _), _)| *status);
-        let (status, limit, bound) = match worst {
-            None | Some(((Status::Healthy, _), _)) => {
-                return Outcome::healthy().with_message(state);
+        let mut worst: Option<(Status, N, &str)> = None;
+        for (limits, bound) in [(self.upper, below), (self.lower, "at least")] {
+            let Some(limits) = limits else { continue };
+            let (status, limit) = limits.judge(number);
+            if worst.is_none_or(|(worst, _, _)| status >= worst) {
+                worst = Some((status, limit, bound));
             }
-            Some(((status, limit), bound)) => (status, self.with_unit(limit), bound),
+        }
+        let (status, limit, bound) = match worst {
+            None | Some((Status::Healthy, _, _)) => return Outcome::healthy().with_message(state),
+            Some(worst) => worst,
         };
+        let limit = self.with_unit(limit);
         let verb = if counts && limit != "1" { "are" } else { "is" };
         let demand = match status {
             Status::Degraded => "expected",

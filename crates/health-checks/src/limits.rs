@@ -48,16 +48,20 @@ impl<N: Copy + PartialOrd> StatusLimits<N> {
 
     /// The status of `value`, and the limit that it has passed or would pass next. NaN is unhealthy.
     pub fn judge(self, value: N) -> (Status, N) {
-        let is_within = |limit: N| match self.direction {
-            Direction::Rising => value < limit,
-            Direction::Falling => value >= limit,
-        };
-        if !is_within(self.unhealthy) {
+        if !self.is_within(value, self.unhealthy) {
             (Status::Unhealthy, self.unhealthy)
-        } else if !is_within(self.degraded) {
+        } else if !self.is_within(value, self.degraded) {
             (Status::Degraded, self.degraded)
         } else {
             (Status::Healthy, self.degraded)
+        }
+    }
+
+    /// Whether `value` is on the healthy side of `limit`. False for NaN.
+    fn is_within(self, value: N, limit: N) -> bool {
+        match self.direction {
+            Direction::Rising => value < limit,
+            Direction::Falling => value >= limit,
         }
     }
 

@@ -32,8 +32,10 @@ impl<T: Send + Sync + 'static> SingleFlight<T> {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<Arc<T>> {
         let mut receiver = self.join_or_start(work)?;
-        let result = receiver.wait_for(Option::is_some).await;
-        let result = result.ok().and_then(|receiver| Option::clone(&receiver));
+        let result = match receiver.wait_for(Option::is_some).await {
+            Ok(result) => result.clone(),
+            Err(_closed) => None,
+        };
         result.ok_or_else(|| io::Error::other("the call panicked"))
     }
 
@@ -43,18 +45,23 @@ impl<T: Send + Sync + 'static> SingleFlight<T> {
     ) -> io::Result<ResultReceiver<T>> {
         let mut last = lock(&self.0);
         // The result of a finished call is outdated, and a call that panicked has none.
-        let is_running = |receiver: &&ResultReceiver<T>| {
-            receiver.borrow().is_none() && receiver.has_changed().is_ok()
-        };
-        if let Some(receiver) = last.as_ref().filter(is_running) {
+        if let Some(receiver) = last.as_ref()
+            && is_running(receiver)
+        {
             return Ok(receiver.clone());
         }
         let (sender, receiver) = watch::channel(None);
-        let call = move || drop(sender.send(Some(Arc::new(work()))));
-        spawn_thread("health-blocking", call)?;
+        spawn_thread("health-blocking", move || {
+            let _ = sender.send(Some(Arc::new(work())));
+        })?;
         *last = Some(receiver.clone());
         Ok(receiver)
     }
+}
+
+/// Whether the call has neither sent its result nor dropped its sender in a panic.
+fn is_running<T>(receiver: &ResultReceiver<T>) -> bool {
+    receiver.borrow().is_none() && receiver.has_changed().is_ok()
 }
 
 #[cfg(test)]

@@ -35,9 +35,11 @@ static SYSTEM_ROOTS: LazyLock<Arc<Roots>> =
 /// Returns the crypto provider that the process has installed, or else that of a feature.
 #[doc(hidden)]
 pub fn provider() -> Result<Arc<CryptoProvider>, InvalidSettings> {
-    let installed = CryptoProvider::get_default().cloned();
-    let enabled = || PROVIDERS.first().map(|create| create().into());
-    installed.or_else(enabled).ok_or_else(missing_provider)
+    if let Some(installed) = CryptoProvider::get_default() {
+        return Ok(Arc::clone(installed));
+    }
+    let create = PROVIDERS.first().ok_or_else(missing_provider)?;
+    Ok(Arc::new(create()))
 }
 
 /// Installs [`provider`] for the process, unless one is installed. Only for a client that takes no provider: it would

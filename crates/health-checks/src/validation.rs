@@ -7,7 +7,11 @@ pub type Validation = Result<(), String>;
 
 /// Fails with `problem` unless `is_valid`.
 pub(crate) fn require(is_valid: bool, problem: impl Into<String>) -> Validation {
-    is_valid.then_some(()).ok_or_else(|| problem.into())
+    if is_valid {
+        Ok(())
+    } else {
+        Err(problem.into())
+    }
 }
 
 /// Attaches a [`Validation`] to a registration.

@@ -27,19 +27,7 @@ pub(super) fn first_to_expire(
     let trusted: Vec<_> = anchors.iter().map(|(anchor, _)| anchor.clone()).collect();
     let best = RefCell::new(None::<Certificate>);
     let visit = |path: &VerifiedPath<'_>| {
-        let intermediates = path
-            .intermediate_certificates()
-            .filter_map(|cert| Certificate::parse(&cert.der(), false));
-        // Two roots may have the same key, if one was renewed.
-        let root = anchors
-            .iter()
-            .filter(|(anchor, _)| anchor == path.anchor())
-            .filter_map(|(_, root)| Certificate::parse(root, false))
-            .max_by_key(expiry);
-        let first = std::iter::once(parsed_leaf.clone())
-            .chain(intermediates)
-            .chain(root)
-            .min_by_key(expiry);
+        let first = first_to_expire_on(path, &parsed_leaf, &anchors);
         let mut best = best.borrow_mut();
         if first.as_ref().map(expiry) > best.as_ref().map(expiry) {
             *best = first;
@@ -59,6 +47,27 @@ pub(super) fn first_to_expire(
     );
     // There is a path, because the handshake succeeded.
     Some(best.into_inner().unwrap_or(parsed_leaf))
+}
+
+/// The first certificate to expire on one path, including its `leaf` and its root, which is among `anchors`.
+fn first_to_expire_on(
+    path: &VerifiedPath<'_>,
+    leaf: &Certificate,
+    anchors: &[(TrustAnchor<'_>, &CertificateDer<'_>)],
+) -> Option<Certificate> {
+    let intermediates = path
+        .intermediate_certificates()
+        .filter_map(|cert| Certificate::parse(&cert.der(), false));
+    // Two roots may have the same key, if one was renewed.
+    let root = anchors
+        .iter()
+        .filter(|(anchor, _)| anchor == path.anchor())
+        .filter_map(|(_, root)| Certificate::parse(root, false))
+        .max_by_key(expiry);
+    std::iter::once(leaf.clone())
+        .chain(intermediates)
+        .chain(root)
+        .min_by_key(expiry)
 }
 
 /// Returns the server's certificate or its issuer's, whichever expires first. Used if the trusted roots are

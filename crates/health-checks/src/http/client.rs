@@ -84,8 +84,12 @@ impl Client {
             let builder = self.builder(&mut request, deadline).await?;
             let client = configure(builder).build().map_err(without_url)?;
             let response = send(&client, &request, deadline).await?;
-            let target = redirect::target(request.url(), response.status(), response.headers());
-            let target = target.filter(|_| self.max_redirects > 0).transpose()?;
+            let target = if self.max_redirects > 0 {
+                redirect::target(request.url(), response.status(), response.headers())
+                    .transpose()?
+            } else {
+                None
+            };
             let Some(target) = target.filter(|target| self.may_follow(&request, target)) else {
                 let response = read(response, max_body_bytes, deadline).await?;
                 return Ok(BufferedResponse {

@@ -11,8 +11,10 @@ pub(super) fn target(
     status: StatusCode,
     headers: &HeaderMap,
 ) -> Option<io::Result<Url>> {
-    let is_redirect = matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308);
-    let location = headers.get(LOCATION).filter(|_| is_redirect)?;
+    if !matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308) {
+        return None;
+    }
+    let location = headers.get(LOCATION)?;
     let target = url.join(&String::from_utf8_lossy(location.as_bytes())).ok();
     let target = target.filter(|target| matches!(target.scheme(), "http" | "https"));
     Some(target.ok_or_else(|| io::Error::other("redirected to an invalid URL")))

@@ -185,12 +185,14 @@ impl RateCheck {
 
     fn stats(&self) -> RequestStats {
         let counts = self.recorder.counts();
-        let has_enough = counts.samples >= u64::from(self.min_samples);
-        let error_rate = has_enough.then(|| to_f64(counts.errors) / to_f64(counts.samples));
         let mut stats = RequestStats::default();
         stats.window = self.window;
-        stats.latency = counts.quantile(0.5).filter(|_| has_enough);
-        stats.errors = error_rate.map(|rate| self.errors.judge(rate).0);
+        if counts.samples >= u64::from(self.min_samples) {
+            let error_rate = to_f64(counts.errors) / to_f64(counts.samples);
+            let (by_errors, _) = self.errors.judge(error_rate);
+            stats.errors = Some(by_errors);
+            stats.latency = counts.quantile(0.5);
+        }
         stats
     }
 
@@ -204,14 +206,13 @@ impl RateCheck {
             }
             _ => self.too_few(samples, errors),
         };
-        let quantile = |share| counts.quantile(share).map(millis);
         Outcome::new(status, message)
             .detail("samples", samples)
             .detail("errors", errors)
             .detail_if_known("error_rate", error_rate)
-            .detail_if_known("p50_ms", quantile(0.5))
-            .detail_if_known("p95_ms", quantile(0.95))
-            .detail_if_known("p99_ms", quantile(0.99))
+            .detail_if_known("p50_ms", counts.quantile(0.5).map(millis))
+            .detail_if_known("p95_ms", counts.quantile(0.95).map(millis))
+            .detail_if_known("p99_ms", counts.quantile(0.99).map(millis))
             .detail("window_seconds", self.window.as_secs_f64())
     }
 

@@ -16,11 +16,18 @@ pub struct Credentials {
 impl Credentials {
     /// Decodes a percent-encoded user and password; `None` if one is not valid UTF-8, or the user is empty.
     pub fn decode(user: &str, password: Option<&str>) -> Option<Self> {
-        let text = |encoded: &str| percent_decode_str(encoded).decode_utf8().map(String::from);
-        let user = text(user).ok().filter(|user| !user.is_empty())?;
-        let password = password.map(text).transpose().ok()?;
+        let user = percent_decode(user).filter(|user| !user.is_empty())?;
+        let password = match password {
+            Some(password) => Some(percent_decode(password)?),
+            None => None,
+        };
         Some(Self { user, password })
     }
+}
+
+fn percent_decode(encoded: &str) -> Option<String> {
+    let decoded = percent_decode_str(encoded).decode_utf8().ok()?;
+    Some(decoded.into_owned())
 }
 
 impl fmt::Debug for Credentials {

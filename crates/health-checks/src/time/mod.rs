@@ -67,13 +67,8 @@ impl NtpDriftCheck {
     ///
     /// Registration fails if the list is empty, or if a server is not `host` or `host:port`.
     pub fn new<S: AsRef<str>>(servers: impl IntoIterator<Item = S>) -> Self {
-        let parse = |(number, server): (usize, S)| {
-            // The text is not shown, as it may be a URL with a password.
-            let problem = || format!("server {number} is invalid; expected `host` or `host:port`");
-            NtpServer::parse(server.as_ref()).ok_or_else(problem)
-        };
         Self {
-            servers: (1..).zip(servers).map(parse).collect(),
+            servers: parse_servers(servers),
             limits: LIMITS,
         }
     }
@@ -83,8 +78,9 @@ impl NtpDriftCheck {
     ///
     /// Registration fails unless 1 µs ≤ `degraded` ≤ `unhealthy` ≤ 24 h.
     pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Self {
-        let ms = |limit: Duration| limit.as_secs_f64() * 1000.0;
-        self.limits = StatusLimits::rising(ms(degraded), ms(unhealthy));
+        let degraded_ms = degraded.as_secs_f64() * 1000.0;
+        let unhealthy_ms = unhealthy.as_secs_f64() * 1000.0;
+        self.limits = StatusLimits::rising(degraded_ms, unhealthy_ms);
         self
     }
 
@@ -125,10 +121,8 @@ impl NtpDriftCheck {
 
     /// The verdict on the median of `answers`, of which there is at least one.
     fn judge(&self, answers: &[(&str, ClockSample)]) -> Outcome {
-        let mut offsets: Vec<f64> = answers.iter().map(|(_, answer)| answer.offset_ms).collect();
-        offsets.sort_by(f64::total_cmp);
-        let middle = |index: usize| offsets.get(index).copied().unwrap_or(f64::NAN);
-        let median = f64::midpoint(middle((offsets.len() - 1) / 2), middle(offsets.len() / 2));
+        let offsets = answers.iter().map(|(_, answer)| answer.offset_ms);
+        let median = median(offsets.collect());
 
         let tolerance = self.limits.judge(0.0).1;
         let (agreeing, outvoted): (Vec<_>, Vec<_>) = answers.iter().partition(|(_, answer)| {
@@ -152,13 +146,43 @@ impl NtpDriftCheck {
         }
         let uncertainties = agreeing.iter().map(|(_, answer)| answer.uncertainty_ms);
         let uncertainty = uncertainties.fold(f64::INFINITY, f64::min);
-        // Adding zero makes a negative zero positive.
-        let rounded = |ms: f64| (ms * 1000.0).round() / 1000.0 + 0.0;
         Outcome::new(status, message)
-            .detail("drift_ms", rounded(-median))
-            .detail("uncertainty_ms", rounded(uncertainty))
+            .detail("drift_ms", round_to_microseconds(-median))
+            .detail("uncertainty_ms", round_to_microseconds(uncertainty))
             .detail("outvoted", outvoted.len())
     }
+}
+
+fn parse_servers<S: AsRef<str>>(
+    servers: impl IntoIterator<Item = S>,
+) -> Result<Vec<NtpServer>, String> {
+    let mut parsed = Vec::new();
+    for (number, server) in (1_usize..).zip(servers) {
+        let Some(server) = NtpServer::parse(server.as_ref()) else {
+            // The text is not shown, as it may be a URL with a password.
+            return Err(format!(
+                "server {number} is invalid; expected `host` or `host:port`"
+            ));
+        };
+        parsed.push(server);
+    }
+    Ok(parsed)
+}
+
+/// The median of `values`; NaN if there are none.
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    let lower = values.get(values.len().saturating_sub(1) / 2);
+    let upper = values.get(values.len() / 2);
+    match (lower, upper) {
+        (Some(lower), Some(upper)) => f64::midpoint(*lower, *upper),
+        _ => f64::NAN,
+    }
+}
+
+fn round_to_microseconds(ms: f64) -> f64 {
+    // Adding zero makes a negative zero positive.
+    (ms * 1000.0).round() / 1000.0 + 0.0
 }
 
 impl From<NtpDriftCheck> for Registration {

@@ -168,6 +168,18 @@ fn request(cookie: u64) -> [u8; LENGTH] {
     packet
 }
 
+/// Reads a big-endian integer of up to 8 bytes.
+fn read_uint(bytes: &[u8]) -> u64 {
+    bytes
+        .iter()
+        .fold(0, |value, byte| value << 8 | u64::from(*byte))
+}
+
+/// Reads NTP's short format, which is seconds in 16.16 fixed point, as milliseconds.
+fn read_short_ms(bytes: &[u8]) -> f64 {
+    Timestamp(read_uint(bytes) << 16).ms_since(Timestamp(0))
+}
+
 /// Reads the answer to the request that was `sent` with `cookie`.
 fn read(
     packet: &[u8; LENGTH],
@@ -175,15 +187,11 @@ fn read(
     sent: Timestamp,
     received: Timestamp,
 ) -> Result<ClockSample, SntpError> {
-    let word = |at: usize, length: usize| {
-        let bytes = packet.iter().skip(at).take(length);
-        bytes.fold(0, |word, byte| word << 8 | u64::from(*byte))
-    };
     let leap = packet[0] >> 6;
     let version = packet[0] >> 3 & 0b111;
     let mode = packet[0] & 0b111;
     // Checked first, so that another host cannot forge a kiss code.
-    if word(24, 8) != cookie || mode != SERVER_MODE || !(3..=4).contains(&version) {
+    if read_uint(&packet[24..32]) != cookie || mode != SERVER_MODE || !(3..=4).contains(&version) {
         return Err(SntpError::UnrelatedPacket);
     }
     let stratum = packet[1];
@@ -194,14 +202,14 @@ fn read(
             _ => SntpError::Unsynchronized,
         });
     }
-    let receive = Timestamp(word(32, 8));
-    let transmit = Timestamp(word(40, 8));
+    let receive = Timestamp(read_uint(&packet[32..40]));
+    let transmit = Timestamp(read_uint(&packet[40..48]));
     if leap == ALARM || stratum >= UNSYNCHRONIZED || receive.0 == 0 || transmit.0 == 0 {
         return Err(SntpError::Unsynchronized);
     }
-    // Root delay and dispersion are seconds in 16.16 fixed point.
-    let ms = |at| Timestamp(word(at, 4) << 16).ms_since(Timestamp(0));
-    let distance_ms = ms(4) / 2.0 + ms(8);
+    let root_delay_ms = read_short_ms(&packet[4..8]);
+    let root_dispersion_ms = read_short_ms(&packet[8..12]);
+    let distance_ms = root_delay_ms / 2.0 + root_dispersion_ms;
     if distance_ms >= MAX_DISTANCE_MS {
         return Err(SntpError::Inaccurate);
     }
