@@ -102,34 +102,51 @@ impl Variables {
     /// Why writes fail or hang although `read_only` is off. `previous` is from the
     /// previous run: short waits are normal, so a wait counts only if nothing was committed since.
     pub(crate) fn write_blocker(&self, previous: &Self) -> Option<&'static str> {
-        let is_stuck = |waiting, commits| {
-            self.is_on(waiting)
-                && previous.is_on(waiting)
-                && self.text(commits) == previous.text(commits)
-        };
         if self.is_on("transaction_read_only") || self.is_on("tx_read_only") {
             Some("transactions are read-only by default")
-        } else if self.is_on("rpl_semi_sync_source_status")
-            && (self.lacks_semi_sync_replicas()
-                || is_stuck(
-                    "rpl_semi_sync_source_wait_sessions",
-                    "rpl_semi_sync_source_yes_tx",
-                ))
-        {
+        } else if self.waits_for_semi_sync(previous) {
             Some(SEMI_SYNC)
+        } else if self.is_stuck(
+            previous,
+            "wsrep_flow_control_active",
+            "wsrep_last_committed",
+        ) {
+            Some(FLOW_CONTROL)
         } else {
-            is_stuck("wsrep_flow_control_active", "wsrep_last_committed").then_some(FLOW_CONTROL)
+            None
         }
     }
 
+    /// Whether the variable `waiting` is on in both runs, and the counter `commits` has not moved between them.
+    fn is_stuck(&self, previous: &Self, waiting: &str, commits: &str) -> bool {
+        self.is_on(waiting)
+            && previous.is_on(waiting)
+            && self.text(commits) == previous.text(commits)
+    }
+
+    fn waits_for_semi_sync(&self, previous: &Self) -> bool {
+        if !self.is_on("rpl_semi_sync_source_status") {
+            return false;
+        }
+        self.lacks_semi_sync_replicas()
+            || self.is_stuck(
+                previous,
+                "rpl_semi_sync_source_wait_sessions",
+                "rpl_semi_sync_source_yes_tx",
+            )
+    }
+
     fn lacks_semi_sync_replicas(&self) -> bool {
-        let number = |name| self.number(&format!("rpl_semi_sync_source_{name}"));
-        let required = number("wait_for_replica_count").unwrap_or(1);
+        let connected = self.number("rpl_semi_sync_source_clients");
+        let required = self
+            .number("rpl_semi_sync_source_wait_for_replica_count")
+            .unwrap_or(1);
+        let timeout_ms = self.number("rpl_semi_sync_source_timeout");
         // With a short timeout the next write ends the wait. An unready service would never send it.
-        let blocks = number("timeout") > Some(DEFAULT_SEMI_SYNC_TIMEOUT_MS)
+        let blocks = timeout_ms > Some(DEFAULT_SEMI_SYNC_TIMEOUT_MS)
             && self.is_on("rpl_semi_sync_source_wait_no_replica");
-        number("clients").is_some_and(|clients| clients < required)
-            && (blocks || number("wait_sessions") > Some(0))
+        let is_waiting = self.number("rpl_semi_sync_source_wait_sessions") > Some(0);
+        connected.is_some_and(|connected| connected < required) && (blocks || is_waiting)
     }
 
     pub(crate) fn number(&self, name: &str) -> Option<u64> {

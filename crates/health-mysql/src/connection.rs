@@ -55,11 +55,7 @@ impl ConnectionSource {
     /// Sends a query whose first column is `@@global.read_only`. Closes a connection to a read-only
     /// server, so that the next one follows a failover.
     pub(crate) async fn query_primary(&self, sql: &str, deadline: Instant) -> Response {
-        let keep: Keep = |response| match response {
-            Ok(result_set) => result_set.is_off(0).unwrap_or(true),
-            Err(_) => true,
-        };
-        self.0.query(sql, deadline, keep).await
+        self.0.query(sql, deadline, keep_unless_read_only).await
     }
 
     /// Closes one connection, so that the next one can reach another server.
@@ -98,6 +94,14 @@ impl ConnectionSource {
 
 /// Decides by the result of a query whether its connection is used again.
 type Keep = fn(&Response) -> bool;
+
+/// Rejects a connection whose response shows, in its first column, that `read_only` is on.
+fn keep_unless_read_only(response: &Response) -> bool {
+    match response {
+        Ok(result_set) => result_set.is_off(0).unwrap_or(true),
+        Err(_) => true,
+    }
+}
 
 /// Whether a system variable is off.
 pub(crate) fn is_off(value: &str) -> bool {

@@ -1,5 +1,6 @@
 //! The replication status of a server, under the column names of MariaDB and of all versions of MySQL.
 
+use std::str::FromStr;
 use std::time::Instant;
 
 use health_checks::server::ServerError;
@@ -48,33 +49,44 @@ impl Channel {
     }
 
     fn read(row: &TextRow) -> Option<Self> {
-        let text = |name, legacy_name| row.named::<String>(name).or_else(|| row.named(legacy_name));
-        let number = |name, legacy_name| row.named::<u64>(name).or_else(|| row.named(legacy_name));
-        let runs = |name, legacy_name| Some(text(name, legacy_name)? == "Yes");
+        let name = renamed_column(row, "Channel_Name", "Connection_name");
+        let io_thread: String = renamed_column(row, "Replica_IO_Running", "Slave_IO_Running")?;
+        let sql_thread: String = renamed_column(row, "Replica_SQL_Running", "Slave_SQL_Running")?;
+        let state: Option<String> =
+            renamed_column(row, "Replica_SQL_Running_State", "Slave_SQL_Running_State");
         // Without GTID the column keeps its last value.
         let gtid_mode = row
             .named::<String>("Using_Gtid")
             .filter(|mode| mode != "No");
-        let error = |name| row.named::<u64>(name).filter(|number| *number != 0);
-        let state = text("Replica_SQL_Running_State", "Slave_SQL_Running_State");
         Some(Self {
-            name: text("Channel_Name", "Connection_name").unwrap_or_default(),
-            receives: runs("Replica_IO_Running", "Slave_IO_Running")?,
-            applies: runs("Replica_SQL_Running", "Slave_SQL_Running")?,
-            primary_id: number("Source_Server_Id", "Master_Server_Id")?,
+            name: name.unwrap_or_default(),
+            receives: io_thread == "Yes",
+            applies: sql_thread == "Yes",
+            primary_id: renamed_column(row, "Source_Server_Id", "Master_Server_Id")?,
             received_gtids: row.named(if gtid_mode.is_some() {
                 "Gtid_IO_Pos"
             } else {
                 "Retrieved_Gtid_Set"
             }),
             uses_current_pos: gtid_mode.is_some_and(|mode| mode == "Current_Pos"),
-            error: error("Last_SQL_Errno").or_else(|| error("Last_IO_Errno")),
+            error: error_number(row, "Last_SQL_Errno")
+                .or_else(|| error_number(row, "Last_IO_Errno")),
             delay: row.named("SQL_Delay").unwrap_or(0),
             waits_for_lock: state
                 .is_some_and(|state| state.starts_with("Waiting") && state.ends_with(" lock")),
-            seconds_behind: number("Seconds_Behind_Source", "Seconds_Behind_Master"),
+            seconds_behind: renamed_column(row, "Seconds_Behind_Source", "Seconds_Behind_Master"),
         })
     }
+}
+
+/// The value of a column that has another name on MariaDB, or on older versions of MySQL.
+fn renamed_column<T: FromStr>(row: &TextRow, name: &str, other_name: &str) -> Option<T> {
+    row.named(name).or_else(|| row.named(other_name))
+}
+
+/// The error number in a column; `None` if it is 0, which stands for no error.
+fn error_number(row: &TextRow, name: &str) -> Option<u64> {
+    row.named(name).filter(|number| *number != 0)
 }
 
 /// Whether a server of this version is MariaDB.
@@ -87,16 +99,18 @@ fn status_query(version: &str) -> &'static str {
     if is_mariadb(version) {
         return "SHOW ALL SLAVES STATUS";
     }
-    let digits = |part: &str| {
-        let end = part.find(|c: char| !c.is_ascii_digit());
-        part.get(..end.unwrap_or(part.len()))?.parse::<u32>().ok()
-    };
-    let parts: Vec<u32> = version.splitn(3, '.').filter_map(digits).collect();
+    let parts: Vec<u32> = version.splitn(3, '.').filter_map(leading_number).collect();
     if parts.as_slice() >= [8, 0, 22].as_slice() {
         "SHOW REPLICA STATUS"
     } else {
         "SHOW SLAVE STATUS"
     }
+}
+
+/// The number at the start of a part of a version, such as 36 in `36-log`.
+fn leading_number(part: &str) -> Option<u32> {
+    let digits = part.split(|c: char| !c.is_ascii_digit()).next()?;
+    digits.parse().ok()
 }
 
 #[cfg(test)]

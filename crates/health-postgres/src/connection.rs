@@ -81,8 +81,8 @@ impl ConnectionSource {
 /// They end with the implicit transaction that the statements of one query share.
 pub(crate) fn timeouts(lock: Duration, statement: Duration) -> String {
     // Zero disables a timeout.
-    let [lock, statement] =
-        [lock, statement].map(|limit| limit.as_millis().clamp(1, i32::MAX as u128));
+    let lock = lock.as_millis().clamp(1, i32::MAX as u128);
+    let statement = statement.as_millis().clamp(1, i32::MAX as u128);
     format!("SET LOCAL lock_timeout = {lock}; SET LOCAL statement_timeout = {statement}")
 }
 

@@ -154,8 +154,10 @@ fn parse_timeline(file: &str) -> Option<u64> {
 
 fn parse_hex(digits: &str) -> Option<u32> {
     // `from_str_radix` accepts a sign.
-    let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-    is_hex.then(|| u32::from_str_radix(digits, 16).ok())?
+    if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return None;
+    }
+    u32::from_str_radix(digits, 16).ok()
 }
 
 #[cfg(test)]

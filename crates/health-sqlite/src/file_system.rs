@@ -55,8 +55,11 @@ pub(crate) fn network_file_system(_path: &Path) -> io::Result<Option<&'static st
     reason = "it is an `i64` on some architectures"
 )]
 fn network_name(number: rustix::fs::FsWord) -> Option<&'static str> {
-    let known = |(known, _): &&(u32, _)| i64::from(*known) == i64::from(number) & 0xFFFF_FFFF;
-    NETWORK.iter().find(known).map(|(_, name)| *name)
+    let number = i64::from(number) & 0xFFFF_FFFF;
+    let (_, name) = NETWORK
+        .iter()
+        .find(|(magic, _)| i64::from(*magic) == number)?;
+    Some(name)
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -143,11 +143,12 @@ impl SqliteStore {
             create.await.map_err(store_error)?;
             rows = query().fetch_all(connection).await;
         }
-        let record = |(key, version, value)| {
+        let mut records = Records::new();
+        for (key, version, value) in rows.map_err(store_error)? {
             let version = Version::new(version);
-            (key, Record { version, value })
-        };
-        Ok(rows.map_err(store_error)?.into_iter().map(record).collect())
+            records.insert(key, Record { version, value });
+        }
+        Ok(records)
     }
 }
 

@@ -77,13 +77,12 @@ where
         parse: impl FnOnce(Vec<DB::Row>, f64) -> T,
         keep: impl FnOnce(&Result<T, ServerError>) -> bool,
     ) -> Result<T, ServerError> {
-        let query = async |connection: &mut PoolConnection<DB>| match timed(
-            connection.fetch_all(raw_sql(sql)),
-        )
-        .await
-        {
-            Ok((rows, latency_ms)) => Ok(parse(rows, latency_ms)),
-            Err(error) => Err(server_error(error, self.classify)),
+        let query = async |connection: &mut PoolConnection<DB>| {
+            let result = timed(connection.fetch_all(raw_sql(sql))).await;
+            match result {
+                Ok((rows, latency_ms)) => Ok(parse(rows, latency_ms)),
+                Err(error) => Err(server_error(error, self.classify)),
+            }
         };
         with_connection(connection, close, query, keep).await
     }

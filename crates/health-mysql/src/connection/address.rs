@@ -85,8 +85,8 @@ fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidSettings> {
     let mut verification = Mode::VerifyIdentity;
     let mut needs_root = false;
     for (name, value) in parameters {
-        // Clients spell the same names in several ways.
-        let [key, word] = [&name, &value].map(|text| text.to_lowercase().replace(['-', '_'], ""));
+        let key = normalize(&name);
+        let word = normalize(&value);
         match (key.as_str(), word.as_str()) {
             ("sslca", _) => tls.root = Some(value.into()),
             ("sslcert", _) => tls.certificate = Some(value.into()),
@@ -111,6 +111,11 @@ fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidSettings> {
     }
     tls.mode = tls.mode.max(requires_ssl.then_some(verification));
     Ok(tls)
+}
+
+/// Removes case, hyphens and underscores, because clients spell the same names in several ways.
+fn normalize(text: &str) -> String {
+    text.to_lowercase().replace(['-', '_'], "")
 }
 
 /// Parses `ssl-mode`, or its equivalent in the clients of Go, Java, Node.js and Prisma.

@@ -223,8 +223,8 @@ impl OwnConnection {
             install_provider().map_err(|error| ServerError::new(ErrorKind::Tls).quoting(error))?;
         }
         // New `SslOpts` make the client read their files again.
-        let with = |tls| OptsBuilder::from_opts(opts.clone()).ssl_opts(tls);
-        let error = match Conn::new(with(opts.ssl_opts().cloned())).await {
+        let with_tls = OptsBuilder::from_opts(opts.clone()).ssl_opts(opts.ssl_opts().cloned());
+        let error = match Conn::new(with_tls).await {
             Ok(connection) => return Ok(connection),
             Err(error) => error,
         };
@@ -236,7 +236,8 @@ impl OwnConnection {
         if !self.is_tls_optional || *error.kind() != ErrorKind::Tls || is_offered && verifies {
             return Err(error);
         }
-        let plain = Conn::new(with(None)).await.map_err(server_error);
+        let without_tls = OptsBuilder::from_opts(opts).ssl_opts(None);
+        let plain = Conn::new(without_tls).await.map_err(server_error);
         if is_offered && plain.is_ok() {
             self.warning.call_once(|| {
                 tracing::warn!(
@@ -276,14 +277,12 @@ async fn send(connection: &mut Conn, sql: &str) -> Response {
 }
 
 fn row(row: &mysql_async::Row) -> TextRow {
-    let names = row.columns_ref().iter().map(|column| column.name_str());
-    let text = |index| row.get_opt(index)?.ok();
-    TextRow(
-        names
-            .enumerate()
-            .map(|(index, name)| (name.into_owned(), text(index)))
-            .collect(),
-    )
+    let mut columns = Vec::new();
+    for (index, column) in row.columns_ref().iter().enumerate() {
+        let text = row.get_opt(index).and_then(Result::ok);
+        columns.push((column.name_str().into_owned(), text));
+    }
+    TextRow(columns)
 }
 
 fn server_error(error: Error) -> ServerError {

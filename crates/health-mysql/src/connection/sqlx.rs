@@ -23,11 +23,8 @@ impl From<MySqlPool> for ConnectionSource {
 #[async_trait]
 impl Executor for Arc<SharedPool<MySql>> {
     async fn query(&self, sql: &str, deadline: Instant, keep: Keep) -> Response {
-        let parse = |rows: Vec<MySqlRow>, latency_ms| ResultSet {
-            rows: rows.iter().map(row).collect(),
-            latency_ms,
-        };
-        self.query_and_keep_if(sql, deadline, parse, keep).await
+        self.query_and_keep_if(sql, deadline, result_set, keep)
+            .await
     }
 
     fn pool(&self) -> Option<Arc<dyn Pool>> {
@@ -42,13 +39,19 @@ fn classify(error: &dyn DatabaseError) -> ErrorKind {
     }
 }
 
-fn row(row: &MySqlRow) -> TextRow {
-    // Unchecked, as the answer to a query without parameters is text, whatever its type is.
-    let text = |index| row.try_get_unchecked(index).ok();
-    let columns = row.columns().iter();
-    TextRow(
-        columns
-            .map(|column| (column.name().to_owned(), text(column.ordinal())))
-            .collect(),
-    )
+fn result_set(rows: Vec<MySqlRow>, latency_ms: f64) -> ResultSet {
+    ResultSet {
+        rows: rows.into_iter().map(|row| text_row(&row)).collect(),
+        latency_ms,
+    }
+}
+
+fn text_row(row: &MySqlRow) -> TextRow {
+    let mut columns = Vec::new();
+    for column in row.columns() {
+        // Unchecked, as the answer to a query without parameters is text, whatever its type is.
+        let text = row.try_get_unchecked(column.ordinal()).ok();
+        columns.push((column.name().to_owned(), text));
+    }
+    TextRow(columns)
 }

@@ -9,6 +9,16 @@ struct Gtid {
     sequence: u64,
 }
 
+impl Gtid {
+    /// Whether the sequence number is at least that of its domain in `position`.
+    fn reaches(&self, position: &GtidPosition) -> bool {
+        position
+            .0
+            .iter()
+            .any(|other| other.domain == self.domain && other.sequence <= self.sequence)
+    }
+}
+
 /// The value of a variable such as `gtid_slave_pos` or `gtid_binlog_state`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct GtidPosition(Vec<Gtid>);
@@ -57,13 +67,7 @@ impl GtidPosition {
 
     /// Whether a sequence number is at least that of its domain in `leader`.
     pub(super) fn reaches(&self, leader: &Self) -> bool {
-        let reaches = |mine: &Gtid| {
-            leader
-                .0
-                .iter()
-                .any(|theirs| theirs.domain == mine.domain && theirs.sequence <= mine.sequence)
-        };
-        self.0.iter().any(reaches)
+        self.0.iter().any(|gtid| gtid.reaches(leader))
     }
 
     fn filter(&self, keep: impl Fn(&Gtid) -> bool) -> Self {

@@ -107,9 +107,9 @@ fn uuid(text: &str) -> Option<u128> {
 
 /// A letter or an underscore, and up to 31 of these and digits, in any case.
 fn tag(text: &str) -> Option<String> {
-    let is_valid = |c: u8| c.is_ascii_alphanumeric() || c == b'_';
-    let begins = text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
-    let is_tag = begins && text.len() <= MAX_TAG_LEN && text.bytes().all(is_valid);
+    let is_tag = text.len() <= MAX_TAG_LEN
+        && text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
+        && text.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_');
     is_tag.then(|| text.to_ascii_lowercase())
 }
 
@@ -123,8 +123,11 @@ fn range(text: &str) -> Option<(u64, u64)> {
 
 fn number(text: &str) -> Option<u64> {
     let text = text.trim();
-    let is_number = !text.is_empty() && text.bytes().all(|c| c.is_ascii_digit());
-    is_number.then(|| text.parse().ok())?
+    // `parse` accepts a sign.
+    if !text.bytes().all(|c| c.is_ascii_digit()) {
+        return None;
+    }
+    text.parse().ok()
 }
 
 /// Sorts the ranges, and merges those that touch.

@@ -87,8 +87,7 @@ impl HeartbeatTable {
         let answer = query(primary, &next).await?;
         let text: String = value(&answer, 0)?;
         let next: u64 = value(&answer, 1)?;
-        let is_time = |c: u8| c.is_ascii_digit() || b"-T:.".contains(&c);
-        if !text.bytes().all(is_time) {
+        if !has_only_timestamp_characters(&text) {
             return Err(unexpected_answer());
         }
         // A literal is replicated correctly in every format of the binary log. `GREATEST` keeps a later
@@ -124,10 +123,21 @@ async fn microseconds(source: &ConnectionSource, sql: &str) -> Result<Option<u64
 /// Quotes both parts of `database.table`; `None` if a part is invalid.
 fn quoted(table: &str) -> Option<String> {
     let (database, table) = table.split_once('.')?;
-    let is_valid = |name: &str| {
-        !name.is_empty() && name.len() <= 64 && !name.contains(['`', '.', '\0', '\\', '\''])
-    };
-    (is_valid(database) && is_valid(table)).then(|| format!("`{database}`.`{table}`"))
+    if !is_identifier(database) || !is_identifier(table) {
+        return None;
+    }
+    Some(format!("`{database}`.`{table}`"))
+}
+
+/// Whether `name` can be put between backticks as the name of a database or a table.
+fn is_identifier(name: &str) -> bool {
+    !name.is_empty() && name.len() <= 64 && !name.contains(['`', '.', '\0', '\\', '\''])
+}
+
+/// Whether a timestamp from the server is safe to put into a statement as a literal.
+fn has_only_timestamp_characters(text: &str) -> bool {
+    text.bytes()
+        .all(|c| c.is_ascii_digit() || b"-T:.".contains(&c))
 }
 
 #[cfg(test)]

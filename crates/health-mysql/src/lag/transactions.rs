@@ -33,11 +33,10 @@ impl Gtids {
             let sql = "SELECT @@global.gtid_binlog_pos, @@global.gtid_slave_pos, \
                 CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos)";
             let row = query(source, sql).await?;
-            let column = |index| position(&value::<String>(&row, index)?);
             return Ok(Some(Self::Mariadb(MariadbGtids {
-                written: column(0)?,
-                replicated: column(1)?,
-                history: column(2)?,
+                written: position(&value::<String>(&row, 0)?)?,
+                replicated: position(&value::<String>(&row, 1)?)?,
+                history: position(&value::<String>(&row, 2)?)?,
             })));
         }
         let row = query(source, "SELECT @@global.gtid_mode, @@global.gtid_executed").await?;

@@ -54,14 +54,19 @@ impl SynchronousCommits {
 
 fn has_quorum(setting: &str, standbys: &[TextRow]) -> bool {
     let (required, names) = parse(setting);
-    let confirms = |row: &&TextRow| match row.as_slice() {
+    let synchronous = standbys.iter().filter(|row| is_synchronous(row, &names));
+    synchronous.count() >= required
+}
+
+/// Whether a standby confirms commits. If its `sync_state` is hidden, it counts if `names` lists it.
+fn is_synchronous(standby: &TextRow, names: &[String]) -> bool {
+    match standby.as_slice() {
         [_, Some(state)] => state == "sync" || state == "quorum",
         [Some(name), None] if name != "pg_basebackup" => names
             .iter()
             .any(|listed| listed == "*" || listed.eq_ignore_ascii_case(name)),
         _ => false,
-    };
-    standbys.iter().filter(confirms).count() >= required
+    }
 }
 
 /// Parses `[FIRST | ANY] 2 (a, "b")` or `a, b` into the required number and the names. The server has validated it.

@@ -173,8 +173,9 @@ pub(super) fn parse(
     }
     let role = take_role(&mut for_client);
     let config = client_config(for_client)?;
-    let [root, certificate, key] =
-        [root, certificate, key].map(|path| path.filter(|path| !path.is_empty()));
+    let root = root.filter(|path| !path.is_empty());
+    let certificate = certificate.filter(|path| !path.is_empty());
+    let key = key.filter(|path| !path.is_empty());
     let has_system_roots = root.as_deref() == Some("system");
     let mut mode = parse_mode(mode.as_deref(), has_system_roots)?;
     if requires_tls {
@@ -187,7 +188,7 @@ pub(super) fn parse(
     }
     let tls = TlsSettings {
         mode,
-        root: root.filter(|_| !has_system_roots),
+        root: if has_system_roots { None } else { root },
         certificate,
         key,
         sends_host_name,
@@ -279,11 +280,15 @@ fn split_url(url: &str) -> Option<Vec<Parameter>> {
     for parameter in query.split_terminator('&') {
         parameters.push(parameter.split_once('=')?);
     }
-    let decode = |text| Some(percent_decode_str(text).decode_utf8().ok()?.into_owned());
-    let decoded = parameters
+    parameters
         .into_iter()
-        .map(|(name, value)| Some((decode(name)?, decode(value)?)));
-    decoded.collect()
+        .map(|(name, value)| Some((percent_decode(name)?, percent_decode(value)?)))
+        .collect()
+}
+
+fn percent_decode(encoded: &str) -> Option<String> {
+    let decoded = percent_decode_str(encoded).decode_utf8().ok()?;
+    Some(decoded.into_owned())
 }
 
 /// Splits `text` at the first `separator` from the byte `start` on. Without one, the second part is empty.

@@ -63,8 +63,8 @@ fn row(message: &SimpleQueryMessage) -> Option<TextRow> {
     let SimpleQueryMessage::Row(row) = message else {
         return None;
     };
-    let text = |column| row.try_get(column).ok().flatten().map(str::to_owned);
-    Some((0..row.len()).map(text).collect())
+    let columns = (0..row.len()).map(|column| row.try_get(column).ok().flatten());
+    Some(columns.map(|text| text.map(str::to_owned)).collect())
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]

@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client, Config, Error, NoTls, Socket};
+use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::address::{self, Mode, Role, TlsSettings};
 use super::client::{TLS_ERROR, server_error, simple_query};
@@ -149,6 +150,19 @@ impl HostConnector {
         })
     }
 
+    /// Connects to the first server that has the `required` role of the address. Where there is a choice of servers, it
+    /// must also be the query's `target`.
+    async fn connect_to_any_host(
+        &self,
+        required: Target,
+        target: Target,
+    ) -> Result<Connection, ServerError> {
+        connect_to_any(&self.hosts, move |host| {
+            self.connect_to_host(host, required, target)
+        })
+        .await
+    }
+
     async fn connect_to_host(
         &self,
         (host, resolver): &(Config, Resolver),
@@ -186,19 +200,17 @@ impl HostConnector {
 #[async_trait]
 impl Connect for HostConnector {
     async fn connect(&self, target: Target) -> Result<Box<dyn Session>, ServerError> {
-        let connect = |required| {
-            connect_to_any(&self.hosts, move |host| {
-                self.connect_to_host(host, required, target)
-            })
-        };
         let connection = match self.role {
-            Role::Any => connect(Target::Any).await,
-            Role::Primary => connect(Target::Primary).await,
-            Role::Standby => connect(Target::Standby).await,
-            Role::PreferStandby => match timeout(STANDBY_SEARCH, connect(Target::Standby)).await {
-                Ok(Ok(standby)) => Ok(standby),
-                _ => connect(Target::Any).await,
-            },
+            Role::Any => self.connect_to_any_host(Target::Any, target).await,
+            Role::Primary => self.connect_to_any_host(Target::Primary, target).await,
+            Role::Standby => self.connect_to_any_host(Target::Standby, target).await,
+            Role::PreferStandby => {
+                let search = self.connect_to_any_host(Target::Standby, target);
+                match timeout(STANDBY_SEARCH, search).await {
+                    Ok(Ok(standby)) => Ok(standby),
+                    _ => self.connect_to_any_host(Target::Any, target).await,
+                }
+            }
         };
         Ok(Box::new(connection?))
     }
@@ -216,20 +228,32 @@ async fn open_with_fallback(
     }
     let connector = tls.connector();
     let connector = connector.map_err(|error| ServerError::new(ErrorKind::Tls).quoting(error))?;
-    let mut open = |mode| Connection::open(config.ssl_mode(mode).clone(), connector.clone());
-    let (first, second) = match tls.mode {
-        Mode::Allow => (SslMode::Disable, SslMode::Require),
-        Mode::Prefer => (SslMode::Prefer, SslMode::Disable),
-        _ => return open(SslMode::Require).await.map_err(server_error),
+    let (first_mode, second_mode) = match tls.mode {
+        Mode::Allow => (SslMode::Disable, Some(SslMode::Require)),
+        Mode::Prefer => (SslMode::Prefer, Some(SslMode::Disable)),
+        _ => (SslMode::Require, None),
     };
-    match open(first).await {
-        Err(first) if may_depend_on_transport(&first) => match open(second).await {
-            Err(second) if may_depend_on_transport(&second) => Err(first),
-            result => result,
-        },
-        result => result,
+    let first = open_with_mode(&config, first_mode, &connector).await;
+    if let Some(second_mode) = second_mode
+        && first.as_ref().is_err_and(may_depend_on_transport)
+    {
+        let second = open_with_mode(&config, second_mode, &connector).await;
+        // If both transports are refused, the error of the preferred one is reported.
+        if !second.as_ref().is_err_and(may_depend_on_transport) {
+            return second.map_err(server_error);
+        }
     }
-    .map_err(server_error)
+    first.map_err(server_error)
+}
+
+async fn open_with_mode(
+    config: &Config,
+    mode: SslMode,
+    connector: &MakeRustlsConnect,
+) -> Result<Connection, Error> {
+    let mut config = config.clone();
+    config.ssl_mode(mode);
+    Connection::open(config, connector.clone()).await
 }
 
 /// Whether the handshake failed, or the server or a pooler has no rule that admits this connection.

@@ -23,9 +23,10 @@ impl From<PgPool> for ConnectionSource {
 #[async_trait]
 impl Executor for Arc<SharedPool<Postgres>> {
     async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
-        let keep = |result: &_| !target.is_missed(result);
-        self.query_and_keep_if(sql, deadline, result_set, keep)
-            .await
+        self.query_and_keep_if(sql, deadline, result_set, |result| {
+            !target.is_missed(result)
+        })
+        .await
     }
 
     fn pool(&self) -> Option<Arc<dyn Pool>> {
@@ -45,10 +46,14 @@ fn classify(error: &dyn DatabaseError) -> ErrorKind {
     classify_sqlstate(&error.code().unwrap_or_default(), error.message())
 }
 
-/// The simple protocol sends all values as text.
 fn columns(row: &PgRow) -> TextRow {
-    let text = |column| Some(row.try_get_raw(column).ok()?.as_str().ok()?.to_owned());
-    (0..row.len()).map(text).collect()
+    (0..row.len()).map(|column| text(row, column)).collect()
+}
+
+/// The value of a column; `None` if it is NULL. The simple protocol sends all values as text.
+fn text(row: &PgRow, column: usize) -> Option<String> {
+    let value = row.try_get_raw(column).ok()?;
+    value.as_str().ok().map(str::to_owned)
 }
 
 #[cfg(feature = "cluster")]

@@ -169,6 +169,10 @@ impl PostgresStandby {
     }
 }
 
+fn is_behind(reading: &FollowerReading) -> bool {
+    matches!(&reading.sample, Ok(sample) if sample.behind() > 0)
+}
+
 #[async_trait]
 impl LagSource for PostgresStandby {
     fn expected(&self) -> Expected {
@@ -178,12 +182,6 @@ impl LagSource for PostgresStandby {
     async fn poll(&self) -> Result<Readings, SourceError> {
         let is_first = self.first_position.get().is_none();
         let readings = self.read().await?;
-        let is_behind = |reading: &FollowerReading| {
-            reading
-                .sample
-                .as_ref()
-                .is_ok_and(|sample| sample.behind() > 0)
-        };
         if is_first && readings.followers().iter().any(is_behind) {
             // At the first write after an idle time the last commit is old, although the standby keeps up.
             sleep(APPLY_TIME).await;
