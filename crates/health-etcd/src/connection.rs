@@ -140,24 +140,24 @@ impl ConnectionSource {
     ) -> Result<Self, InvalidSettings> {
         let endpoints = Endpoints::parse(endpoints)?;
         let mut resolvers = HashMap::new();
-        let endpoint = |address: &Address| {
+        let mut members = Members {
+            endpoints: Vec::new(),
+            cursor: AtomicUsize::new(0),
+        };
+        for address in &endpoints.addresses {
             let resolver = resolvers.entry(address.authority.host().to_owned());
             let mut options = configure(ConnectOptions::new());
             if let Some(login) = endpoints.credentials.clone() {
                 options = options.with_user(login.user, login.password.unwrap_or_default());
             }
-            Endpoint {
+            members.endpoints.push(Endpoint {
                 address: address.clone(),
                 resolver: Arc::clone(resolver.or_default()),
                 tls: endpoints.tls(address),
                 options,
                 client: Mutex::default(),
-            }
-        };
-        let members = Members {
-            endpoints: endpoints.addresses.iter().map(endpoint).collect(),
-            cursor: AtomicUsize::new(0),
-        };
+            });
+        }
         Ok(Self {
             source: Source::Owned(Box::new(members)),
             hedge: Hedge::default(),
@@ -166,8 +166,7 @@ impl ConnectionSource {
 
     /// Reads `key`, as a [`call`](Self::call).
     pub(crate) async fn get(&self, key: &str, options: &GetOptions) -> Result<GetResponse, Error> {
-        let options = || Some(options.clone());
-        self.call(|client| async move { client.kv_client().get(key, options()).await })
+        self.call(|client| async move { client.kv_client().get(key, Some(options.clone())).await })
             .await
     }
 
@@ -179,8 +178,11 @@ impl ConnectionSource {
     {
         match &self.source {
             Source::Shared(client) => {
-                let attempt = |_| Box::pin(send(client, &request));
-                self.hedge.run(MAX_ATTEMPTS, attempt).await.0
+                let attempts = self
+                    .hedge
+                    .run(MAX_ATTEMPTS, |_| Box::pin(send(client, &request)));
+                let (result, _) = attempts.await;
+                result
             }
             Source::Owned(members) => {
                 let first = members.cursor.load(Ordering::Relaxed);
@@ -194,8 +196,10 @@ impl ConnectionSource {
                 } else {
                     MAX_ATTEMPTS
                 };
-                let attempt = |number| Box::pin(members.endpoint(first + number).send(&request));
-                let (result, winner) = self.hedge.run(limit, attempt).await;
+                let attempts = self.hedge.run(limit, |number| {
+                    Box::pin(members.endpoint(first + number).send(&request))
+                });
+                let (result, winner) = attempts.await;
                 guard.winner = winner;
                 drop(guard);
                 result
@@ -213,21 +217,22 @@ impl Members {
 
 impl Endpoint {
     async fn connect(&self) -> Result<Client, Error> {
-        let connect = |url: String, tls| {
-            let resolver = self.resolver.clone();
-            let options = Some(self.options.clone());
-            Client::connect_with_balanced_channel([url], options, Connector { resolver, tls })
-        };
         if self.tls.is_some() {
             // Our connector does the handshake, so the client must not.
             let url = format!("http://{}", self.address.authority);
-            match connect(url, self.tls.clone()).await {
+            match self.connect_to(url, self.tls.clone()).await {
                 // The client refuses that URL if the service has given it TLS options, which then apply instead.
                 Err(Error::InvalidArgs(_)) => {}
                 result => return result,
             }
         }
-        connect(self.address.url(), None).await
+        self.connect_to(self.address.url(), None).await
+    }
+
+    async fn connect_to(&self, url: String, tls: Option<TlsConnector>) -> Result<Client, Error> {
+        let resolver = self.resolver.clone();
+        let options = Some(self.options.clone());
+        Client::connect_with_balanced_channel([url], options, Connector { resolver, tls }).await
     }
 
     async fn send<T, F>(&self, request: &impl Fn(Client) -> F) -> Result<T, Error>
@@ -242,9 +247,9 @@ impl Endpoint {
                 result => return result,
             }
         }
-        let connect = || self.connect();
-        let client = lock(&self.client).clone();
-        send(client.get_or_try_init(connect).await?, request).await
+        let cell = lock(&self.client).clone();
+        let client = cell.get_or_try_init(|| self.connect()).await?;
+        send(client, request).await
     }
 
     /// Closes the connection once its calls have ended. Another call's login continues.

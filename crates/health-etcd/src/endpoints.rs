@@ -50,21 +50,30 @@ impl Endpoints {
             }
             credentials = credentials.or(login);
         }
-        let any_has = |scheme| addresses.iter().any(|address| address.scheme == scheme);
-        if any_has(HTTP) && !query.is_empty() {
+        let has_http = addresses.iter().any(|address| address.scheme == HTTP);
+        let has_https = addresses.iter().any(|address| address.scheme == HTTPS);
+        let has_tls_files = !query.is_empty();
+        if has_http && has_tls_files {
             return Err(invalid("cannot use TLS files with an http:// endpoint"));
         }
-        let has_tls = any_has(HTTPS) || !query.is_empty();
+        let tls = if has_https || has_tls_files {
+            Some(tls_connector(query)?)
+        } else {
+            None
+        };
         Ok(Self {
-            tls: has_tls.then(|| tls_connector(query)).transpose()?,
             addresses,
             credentials,
+            tls,
         })
     }
 
     /// The TLS of one endpoint. An endpoint without a scheme uses TLS if another one does.
     pub(crate) fn tls(&self, address: &Address) -> Option<TlsConnector> {
-        self.tls.clone().filter(|_| address.scheme != HTTP)
+        if address.scheme == HTTP {
+            return None;
+        }
+        self.tls.clone()
     }
 }
 
@@ -95,8 +104,10 @@ fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
         None => (None, rest),
     };
     let authority: Authority = authority.parse().ok()?;
-    authority.port_u16().filter(|port| *port > 0)?;
-    (!authority.host().is_empty()).then_some((Address { scheme, authority }, credentials))
+    if authority.host().is_empty() || authority.port_u16()? == 0 {
+        return None;
+    }
+    Some((Address { scheme, authority }, credentials))
 }
 
 /// Reads the files of `cacert=FILE&cert=FILE&key=FILE`.

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use etcd_client::{Compare, CompareOp, Error, GetOptions, ResponseHeader, Txn, TxnOp};
+use etcd_client::{Compare, CompareOp, Error, GetOptions, KeyValue, ResponseHeader, Txn, TxnOp};
 use health_checks::InvalidSettings;
 use health_checks::server::{self, Stage, within};
 use health_cluster::{Record, Records, Store, StoreError, Version};
@@ -99,14 +99,17 @@ impl EtcdStore {
         if let Some(header) = answer.header() {
             self.check_compaction(header.revision()).await;
         }
-        let record = |found: etcd_client::KeyValue| {
-            let version = Version::new(found.mod_revision());
-            let (key, value) = found.into_key_value();
-            let key = String::from_utf8(key).ok()?;
-            let key = key.strip_prefix(&self.prefix)?.to_owned();
-            Some((key, Record { version, value }))
-        };
-        Ok(answer.take_kvs().into_iter().filter_map(record).collect())
+        let pairs = answer.take_kvs().into_iter();
+        Ok(pairs.filter_map(|pair| self.decode(pair)).collect())
+    }
+
+    /// The key within the cluster and the record in `pair`; `None` if the key is not one of this cluster.
+    fn decode(&self, pair: KeyValue) -> Option<(String, Record)> {
+        let version = Version::new(pair.mod_revision());
+        let (key, value) = pair.into_key_value();
+        let key = String::from_utf8(key).ok()?;
+        let key = key.strip_prefix(&self.prefix)?.to_owned();
+        Some((key, Record { version, value }))
     }
 
     /// Warns if etcd, which is at `revision`, can still read a revision that it should have compacted.

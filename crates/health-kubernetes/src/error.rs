@@ -13,6 +13,13 @@ struct RequestError {
     source: BoxError,
 }
 
+impl RequestError {
+    fn boxed(request: &str, cause: &str, source: BoxError) -> BoxError {
+        let message = format!("cannot {request}: {cause}");
+        Box::new(Self { message, source })
+    }
+}
+
 /// Classifies the error of a request, and names the request in the terms of a Role.
 pub(crate) fn explain(
     verb: &str,
@@ -20,14 +27,11 @@ pub(crate) fn explain(
     namespace: &str,
     error: kube::Error,
 ) -> StoreError {
-    let explained = |cause: &str, source| {
-        let message = format!("cannot {verb} {resource} in the namespace `{namespace}`: {cause}");
-        Box::new(RequestError { message, source })
-    };
+    let request = format!("{verb} {resource} in the namespace `{namespace}`");
     let kube::Error::Api(status) = error else {
         let causes = successors(error.source(), |error| (*error).source());
         let cause = causes.last().unwrap_or(&error).to_string();
-        return StoreError::Unavailable(explained(&cause, error.into()));
+        return StoreError::Unavailable(RequestError::boxed(&request, &cause, error.into()));
     };
     let code = status.code;
     let reason = &*status.reason;
@@ -35,8 +39,10 @@ pub(crate) fn explain(
     match (code, reason) {
         (_, "AlreadyExists" | "Conflict") => StoreError::Conflict,
         (_, "NotFound") if matches!(verb, "patch" | "delete") => StoreError::Conflict,
-        (408 | 429 | 500.., _) => StoreError::Unavailable(explained(&cause, status)),
-        _ => StoreError::Refused(explained(&cause, status)),
+        (408 | 429 | 500.., _) => {
+            StoreError::Unavailable(RequestError::boxed(&request, &cause, status))
+        }
+        _ => StoreError::Refused(RequestError::boxed(&request, &cause, status)),
     }
 }
 

@@ -104,20 +104,23 @@ fn leader_spec(lease_record: &[u8], now: &MicroTime) -> Value {
 
 /// The key and the record in `object`. `None` for a foreign or damaged object, and for a copy under another name.
 pub(crate) fn decode(cluster: &str, object: &DynamicObject) -> Option<(String, Record)> {
-    let annotation = |name| object.annotations().get(name).map(String::as_str);
-    let key = annotation(KEY).filter(|key| name(cluster, key) == object.name_any())?;
+    let annotations = object.annotations();
+    let key = annotations.get(KEY)?;
+    if name(cluster, key) != object.name_any() {
+        return None;
+    }
     let text = if is_config_map(key) {
         object.data.pointer("/data/value")?.as_str()?
     } else {
-        annotation(VALUE)?
+        annotations.get(VALUE)?.as_str()
     };
-    let value = match annotation(ENCODING)? {
+    let value = match annotations.get(ENCODING)?.as_str() {
         "text" => text.into(),
         "base64" => BASE64_STANDARD.decode(text).ok()?,
         _ => return None,
     };
     let version = Version::new(object.resource_version()?);
-    Some((key.to_owned(), Record { version, value }))
+    Some((key.clone(), Record { version, value }))
 }
 
 #[cfg(test)]

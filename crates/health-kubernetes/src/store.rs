@@ -136,13 +136,10 @@ impl Store for KubernetesStore {
         };
         let written = match written.map_err(|error| self.explain(verb, key, error)) {
             // The service's client may retry after a 503 or 504. Its second attempt then conflicts with its first.
-            Err(StoreError::Conflict) => {
-                let is_own = |found: &DynamicObject| found.annotations().get(WRITE_ID) == Some(&id);
-                self.read(key)
-                    .await?
-                    .filter(is_own)
-                    .ok_or(StoreError::Conflict)?
-            }
+            Err(StoreError::Conflict) => match self.read(key).await? {
+                Some(found) if found.annotations().get(WRITE_ID) == Some(&id) => found,
+                _ => return Err(StoreError::Conflict),
+            },
             written => written?,
         };
         Ok(self.decode(key, &written)?.version)

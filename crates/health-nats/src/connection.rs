@@ -117,9 +117,8 @@ impl ConnectionSource {
 
     /// A connected client.
     pub(crate) async fn open(&self) -> Result<Connection, ServerError> {
-        let connected = |client: &Client| client.connection_state() == State::Connected;
         match &self.0 {
-            Source::Shared(client) if connected(client) => Ok(Connection {
+            Source::Shared(client) if is_connected(client) => Ok(Connection {
                 client: client.clone(),
                 lame_duck: Arc::default(),
             }),
@@ -127,7 +126,7 @@ impl ConnectionSource {
             Source::Owned { connector, idle } => {
                 idle.renew(connector.connect()).await?;
                 match idle.take() {
-                    Some(connection) if connected(&connection.client) => Ok(connection),
+                    Some(connection) if is_connected(&connection.client) => Ok(connection),
                     _ => connector.connect().await,
                 }
             }
@@ -140,6 +139,10 @@ impl ConnectionSource {
             idle.keep(connection);
         }
     }
+}
+
+fn is_connected(client: &Client) -> bool {
+    client.connection_state() == State::Connected
 }
 
 impl Connection {
@@ -166,8 +169,10 @@ impl Connector {
         // The client would ignore a parameter such as `tls=true`.
         if let Some((_, query)) = urls.split_once('?') {
             // Before an `@`, the text is part of a password.
-            let parameter = query.split_once('=').filter(|_| !query.contains('@'));
-            let (name, _) = parameter.unwrap_or_default();
+            let name = match query.split_once('=') {
+                Some((name, _)) if !query.contains('@') => name,
+                _ => "",
+            };
             let problem = format!(
                 "cannot use the URL; remove {}, and write `?` in a password as %3F",
                 describe_parameter(name)

@@ -25,14 +25,13 @@ impl Availability {
         source: &ConnectionSource,
         info: Option<InfoDict>,
     ) -> Result<Self, ServerError> {
-        let is_cluster = |info: &InfoDict| info.get("cluster_enabled") == Some(1);
         let mut cluster = None;
         // The common ACL rule `-@dangerous` denies `INFO`, but allows `CLUSTER INFO`.
         if info.as_ref().is_none_or(is_cluster) {
             cluster = unless_refused(source.query(cmd("CLUSTER").arg("INFO")).await)?;
         }
-        let [info, cluster] =
-            [info, cluster].map(|response| response.unwrap_or_else(|| InfoDict::new("")));
+        let info = info.unwrap_or_else(|| InfoDict::new(""));
+        let cluster = cluster.unwrap_or_else(|| InfoDict::new(""));
         let mut settings: Option<HashMap<String, u64>> = None;
         if info.contains_key(&"min_slaves_good_slaves") {
             let get = ["GET", "min-replicas-to-write"];
@@ -47,7 +46,6 @@ impl Availability {
 
     /// The most severe problem. A primary that serves only reads is degraded, unless `needs_writes`.
     pub(crate) fn problem(&self, needs_writes: bool) -> Option<Assessment> {
-        let slots = |name| self.cluster.get::<u64>(name);
         let (status, text) = if has(&self.cluster, "cluster_state", "fail") {
             (Status::Unhealthy, "cluster is down (CLUSTERDOWN)")
         } else if let Some(reason) = self.write_refusal() {
@@ -57,9 +55,7 @@ impl Availability {
                 Status::Degraded
             };
             return Some((status, format!("redis does not accept writes: {reason}")));
-        } else if slots("cluster_slots_fail").is_some_and(|failed| failed > 0)
-            || slots("cluster_slots_assigned").is_some_and(|assigned| assigned < SLOTS)
-        {
+        } else if self.has_unserved_slots() {
             (Status::Degraded, "cluster serves only some keys")
         } else if has(&self.info, "master_link_status", "down") {
             (
@@ -70,6 +66,13 @@ impl Availability {
             return None;
         };
         Some((status, format!("redis {text}")))
+    }
+
+    /// Whether some hash slots of the cluster have failed, or are not assigned.
+    fn has_unserved_slots(&self) -> bool {
+        let failed = self.cluster.get::<u64>("cluster_slots_fail");
+        let assigned = self.cluster.get::<u64>("cluster_slots_assigned");
+        failed.is_some_and(|failed| failed > 0) || assigned.is_some_and(|assigned| assigned < SLOTS)
     }
 
     /// Why a primary refuses writes.
@@ -90,9 +93,10 @@ impl Availability {
     }
 
     fn is_over_maxmemory(&self) -> bool {
-        let bytes = |name| self.info.get::<u64>(name).unwrap_or(0);
-        let used = bytes("used_memory").saturating_sub(bytes("mem_not_counted_for_evict"));
-        bytes("maxmemory") > 0 && used > bytes("maxmemory")
+        let limit: u64 = self.info.get("maxmemory").unwrap_or(0);
+        let used: u64 = self.info.get("used_memory").unwrap_or(0);
+        let exempt: u64 = self.info.get("mem_not_counted_for_evict").unwrap_or(0);
+        limit > 0 && used.saturating_sub(exempt) > limit
     }
 
     fn can_evict(&self) -> bool {
@@ -106,6 +110,10 @@ impl Availability {
             .filter_map(|name| self.info.get::<String>(name))
             .any(|keys| !keys.contains(",expires=0"))
     }
+}
+
+fn is_cluster(info: &InfoDict) -> bool {
+    info.get("cluster_enabled") == Some(1)
 }
 
 fn has(info: &InfoDict, field: &str, value: &str) -> bool {

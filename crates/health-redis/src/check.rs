@@ -124,8 +124,12 @@ impl RedisCheck {
         let info = info(&self.source, "default").await;
         let info = if self.role.is_some() || self.memory.is_some() {
             let info = info?;
-            state.replication = self.role.map(|_| Replication::read(&info)).transpose()?;
-            state.memory = self.memory.map(|_| Memory::read(&info)).transpose()?;
+            if self.role.is_some() {
+                state.replication = Some(Replication::read(&info)?);
+            }
+            if self.memory.is_some() {
+                state.memory = Some(Memory::read(&info)?);
+            }
             Some(info)
         } else {
             unless_refused(info)?

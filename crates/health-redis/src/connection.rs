@@ -240,27 +240,43 @@ impl Dedicated {
         command: &Cmd,
     ) -> Result<(Value, f64), ServerError> {
         let node = redirect.map(|redirect| &redirect.node);
-        let idle = redirect.map_or(&self.idle, |_| &self.redirected);
-        let send = |mut connection: Connection| async move {
-            let commands = &mut connection.commands;
-            if redirect.is_some_and(|redirect| redirect.is_ask) {
-                commands.req_packed_command(&redis::cmd("ASKING")).await?;
-            }
-            let response = timed(commands.req_packed_command(command)).await?;
-            idle.keep(connection);
-            Ok(response)
-        };
+        let idle = self.idle_for(redirect);
         idle.renew(Box::pin(self.connect_and_ping(node))).await?;
         if let Some(connection) = idle
             .take()
             .filter(|connection| connection.node.as_ref() == node)
-            && let Ok(response) = send(connection).await
+            && let Ok(response) = self.send_on(connection, redirect, command).await
         {
             return Ok(response);
         }
         // The server may have closed an idle connection, which says nothing about its present state.
         let connection = self.connector.connect(node).await?;
-        send(connection).await.map_err(server_error)
+        self.send_on(connection, redirect, command)
+            .await
+            .map_err(server_error)
+    }
+
+    /// Sends `command` on `connection`, and keeps the connection if there is a response.
+    async fn send_on(
+        &self,
+        mut connection: Connection,
+        redirect: Option<&Redirect>,
+        command: &Cmd,
+    ) -> RedisResult<(Value, f64)> {
+        let commands = &mut connection.commands;
+        if redirect.is_some_and(|redirect| redirect.is_ask) {
+            commands.req_packed_command(&redis::cmd("ASKING")).await?;
+        }
+        let response = timed(commands.req_packed_command(command)).await?;
+        self.idle_for(redirect).keep(connection);
+        Ok(response)
+    }
+
+    fn idle_for(&self, redirect: Option<&Redirect>) -> &IdleConnections<Connection> {
+        match redirect {
+            Some(_) => &self.redirected,
+            None => &self.idle,
+        }
     }
 }
 

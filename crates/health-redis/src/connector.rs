@@ -58,18 +58,11 @@ impl From<Client> for Connector {
 impl Connector {
     /// The error does not repeat the URL, which may contain a password.
     pub(crate) fn parse(url: &str, tls: Option<Tls>) -> Result<Self, InvalidSettings> {
-        let invalid = || InvalidSettings::new(NAME, format!("cannot use the URL; {EXPECTED}"));
-        let mut url = redis::parse_redis_url(url).ok_or_else(invalid)?;
+        let mut url = redis::parse_redis_url(url).ok_or_else(invalid_url)?;
         let is_tls = matches!(url.scheme(), "rediss" | "valkeys");
-        // The client would ignore a parameter such as `ssl=true`, and send the password in plain text.
-        let is_about_tls = |name: &str| name.contains("ssl") || name.contains("tls");
-        let is_refused = |name: &str, value: &str| match name {
-            "protocol" => !matches!(value, "2" | "resp2" | "3" | "resp3"),
-            _ => !is_tls && is_about_tls(&name.to_lowercase()),
-        };
         if let Some((name, _)) = url
             .query_pairs()
-            .find(|(name, value)| is_refused(name, value))
+            .find(|(name, value)| is_refused(name, value, is_tls))
         {
             let problem = format!(
                 "cannot use {} of the URL; {EXPECTED}",
@@ -81,16 +74,16 @@ impl Connector {
             (false, _, None) => None,
             (true, None, tls) => Some(tls.unwrap_or_default()),
             (true, Some("insecure"), None) => Some(Tls::not_verified()),
-            (true, Some(_), None) => return Err(invalid()),
+            (true, Some(_), None) => return Err(invalid_url()),
             (_, _, Some(_)) => {
                 let problem = "TLS settings need a rediss:// URL without #insecure";
                 return Err(InvalidSettings::new(NAME, problem));
             }
         };
         if is_tls {
-            url.set_scheme("redis").map_err(|()| invalid())?;
+            url.set_scheme("redis").map_err(|()| invalid_url())?;
         }
-        let info = url.into_connection_info().map_err(|_| invalid())?;
+        let info = url.into_connection_info().map_err(|_| invalid_url())?;
         let config = tls.map(|tls| tls.client_config()).transpose()?;
         Ok(Self {
             info,
@@ -114,29 +107,16 @@ impl Connector {
     /// Uses the first address that completes the handshake. The client itself would choose a frozen
     /// server that accepts TCP, and its lookups could hang in tokio's blocking pool.
     pub(crate) async fn connect(&self, node: Option<&Node>) -> Result<Connection, ServerError> {
-        let config = || {
-            AsyncConnectionConfig::new()
-                .set_connection_timeout(None)
-                .set_response_timeout(None)
-        };
-        let connection = |commands, driver| Connection {
-            commands,
-            node: node.cloned(),
-            _driver: driver,
-        };
-        let through_client = |config| async move {
-            let client = self.client(node)?;
-            let commands = client.get_multiplexed_async_connection_with_config(&config);
-            let commands = commands.await.map_err(server_error)?;
-            Ok(connection(commands, JoinSet::new()))
-        };
         let Some((host, port)) = &node.cloned().or_else(|| self.server()) else {
-            return through_client(config()).await;
+            return self
+                .connect_through_client(node, config_without_timeouts())
+                .await;
         };
         let addresses = self.resolver.addresses(host, *port).await?;
         connect_to_any(&addresses, |&address| async move {
             let Some(tls) = &self.tls else {
-                return through_client(config().set_dns_resolver(FixedAddress(address))).await;
+                let config = config_without_timeouts().set_dns_resolver(FixedAddress(address));
+                return self.connect_through_client(node, config).await;
             };
             let stream = match (handshake(tls, address, host).await, self.server()) {
                 // Managed clusters announce IP addresses, but have a certificate for the name in the URL.
@@ -144,36 +124,58 @@ impl Connector {
                 (stream, _) => stream,
             };
             let settings = self.info.redis_settings();
-            let opened = MultiplexedConnection::new_with_config(settings, stream?, config());
+            let config = config_without_timeouts();
+            let opened = MultiplexedConnection::new_with_config(settings, stream?, config);
             let (commands, driver) = opened.await.map_err(server_error)?;
-            Ok(connection(commands, JoinSet::from_iter([driver])))
+            Ok(Connection {
+                commands,
+                node: node.cloned(),
+                _driver: JoinSet::from_iter([driver]),
+            })
         })
         .await
     }
 
+    /// Lets the crate `redis` open and drive the connection.
+    async fn connect_through_client(
+        &self,
+        node: Option<&Node>,
+        config: AsyncConnectionConfig,
+    ) -> Result<Connection, ServerError> {
+        let client = self.client(node)?;
+        let commands = client.get_multiplexed_async_connection_with_config(&config);
+        Ok(Connection {
+            commands: commands.await.map_err(server_error)?,
+            node: node.cloned(),
+            _driver: JoinSet::new(),
+        })
+    }
+
     /// Opens a connection for subscriptions.
     pub(crate) async fn subscriber(&self) -> Result<PubSub, ServerError> {
-        let through_client = |node: Option<Node>| async move {
-            let client = self.client(node.as_ref())?;
-            client.get_async_pubsub().await.map_err(server_error)
-        };
         let Some((host, port)) = &self.server() else {
-            return through_client(None).await;
+            return self.subscriber_through_client(None).await;
         };
         let addresses = self.resolver.addresses(host, *port).await?;
         if let ConnectionAddr::TcpTls { .. } = self.info.addr() {
             // The service's client needs the name to verify the certificate, and resolves it again.
-            return through_client(None).await;
+            return self.subscriber_through_client(None).await;
         }
         connect_to_any(&addresses, |&address| async move {
             let Some(tls) = &self.tls else {
-                return through_client(Some((address.ip().to_string(), *port))).await;
+                let node = (address.ip().to_string(), *port);
+                return self.subscriber_through_client(Some(&node)).await;
             };
             let stream = handshake(tls, address, host).await?;
             let opened = PubSub::new(self.info.redis_settings(), stream);
             opened.await.map_err(server_error)
         })
         .await
+    }
+
+    async fn subscriber_through_client(&self, node: Option<&Node>) -> Result<PubSub, ServerError> {
+        let client = self.client(node)?;
+        client.get_async_pubsub().await.map_err(server_error)
     }
 
     /// A client with these settings, for `node` if there is one.
@@ -188,20 +190,41 @@ impl Connector {
     }
 }
 
+fn invalid_url() -> InvalidSettings {
+    InvalidSettings::new(NAME, format!("cannot use the URL; {EXPECTED}"))
+}
+
+/// Whether a parameter makes the URL invalid. `is_tls` is whether the URL's scheme uses TLS.
+fn is_refused(name: &str, value: &str, is_tls: bool) -> bool {
+    if name == "protocol" {
+        return !matches!(value, "2" | "resp2" | "3" | "resp3");
+    }
+    // The client would ignore a parameter such as `ssl=true`, and send the password in plain text.
+    let name = name.to_lowercase();
+    !is_tls && (name.contains("ssl") || name.contains("tls"))
+}
+
+/// A configuration without the client's own timeouts, because the caller has a deadline.
+fn config_without_timeouts() -> AsyncConnectionConfig {
+    AsyncConnectionConfig::new()
+        .set_connection_timeout(None)
+        .set_response_timeout(None)
+}
+
 async fn handshake(
     tls: &TlsConnector,
     address: SocketAddr,
     host: &str,
 ) -> Result<TlsStream<TcpStream>, ServerError> {
-    let failed = || ServerError::new(ErrorKind::Tls);
-    let name = ServerName::try_from(host.to_owned()).map_err(|error| failed().quoting(error))?;
+    let name = ServerName::try_from(host.to_owned())
+        .map_err(|error| ServerError::new(ErrorKind::Tls).quoting(error))?;
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     let stream = tls.connect(name, stream).await;
     // A server at its limit of clients closes the connection before the handshake.
     stream.map_err(|error| match ErrorKind::from_io(&error) {
         ErrorKind::Ended => error.into(),
-        _ => failed().quoting(error),
+        _ => ServerError::new(ErrorKind::Tls).quoting(error),
     })
 }
 
