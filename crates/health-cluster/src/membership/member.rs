@@ -1,7 +1,6 @@
 //! The state that a member publishes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::integration::extension_state;
@@ -129,7 +128,7 @@ impl Rank {
 }
 
 /// The last known state of a member, as listed by [`Cluster::members`](crate::Cluster::members).
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 // Members of other releases may have fewer fields.
 #[serde(default)]
 #[non_exhaustive]
@@ -175,17 +174,28 @@ pub struct Member {
     pub(crate) jobs: JobStates,
 }
 
+impl Default for Member {
+    fn default() -> Self {
+        Self::missing(String::new())
+    }
+}
+
 impl Member {
     /// The node of `health` at this moment.
     pub(crate) fn new(health: &Health, id: MemberId) -> Self {
         let report = health.report();
-        let checks = || report.checks.iter().filter(|check| check.is_enabled());
-        let name = |check: &Arc<CheckState>| check.name().to_owned();
-        let is_counted = |check: &CheckState| check.spec().impact() != Impact::Informational;
-        let failing = checks().filter(|check| fails(check) && is_counted(check));
-        // The others see a shared outage before the thresholds of its members are reached.
-        let failed = |check: &CheckState| fails(check) || check.consecutive_failures() > 0;
-        let critical = checks().filter(|check| failed(check) && is_critical(check));
+        let mut failing = Vec::new();
+        let mut critical = Vec::new();
+        for check in report.checks.iter().filter(|check| check.is_enabled()) {
+            let is_informational = check.spec().impact() == Impact::Informational;
+            if fails(check) && !is_informational && failing.len() < MAX_FAILING {
+                failing.push(check.name().to_owned());
+            }
+            // The others see a shared outage before the thresholds of its members are reached.
+            if is_critical(check) && (fails(check) || check.consecutive_failures() > 0) {
+                critical.push(check.name().to_owned());
+            }
+        }
         let state = extension_state(health);
         Self {
             id: id.name,
@@ -196,8 +206,8 @@ impl Member {
                 Some(ReadinessOverride::Maintenance(reason)) => Some(reason.to_string()),
                 _ => None,
             },
-            failing: failing.map(name).take(MAX_FAILING).collect(),
-            critical: critical.map(name).collect(),
+            failing,
+            critical,
             version: report.version.to_string(),
             lag: state.lag.map(|lag| lag.as_secs_f64()),
             phase: state.shutdown_phase,
@@ -211,7 +221,21 @@ impl Member {
     pub(crate) fn missing(id: String) -> Self {
         Self {
             id,
-            ..Self::default()
+            incarnation: String::new(),
+            status: CheckStatus::Unknown,
+            ready: false,
+            maintenance: None,
+            failing: Vec::new(),
+            critical: Vec::new(),
+            version: String::new(),
+            address: None,
+            lag: None,
+            height: None,
+            phase: None,
+            has_failed: false,
+            seen: None,
+            config: BTreeMap::new(),
+            jobs: JobStates::new(),
         }
     }
 
@@ -240,10 +264,12 @@ impl Member {
     }
 
     pub(crate) fn fitness(&self) -> Fitness {
-        match (self.ready, self.critical.is_empty()) {
-            (false, _) => Fitness::Unready,
-            (true, false) => Fitness::KeptReady,
-            (true, true) => Fitness::Ready,
+        if !self.ready {
+            Fitness::Unready
+        } else if self.critical.is_empty() {
+            Fitness::Ready
+        } else {
+            Fitness::KeptReady
         }
     }
 
@@ -288,16 +314,22 @@ fn own_status(report: &Report) -> CheckStatus {
     if report.lifecycle == Lifecycle::Starting {
         return CheckStatus::Starting;
     }
-    let effect = |check: &Arc<CheckState>| {
-        let status = match check.status() {
-            CheckStatus::Degraded => Status::Degraded,
-            _ if fails(check) => Status::Unhealthy,
-            _ => Status::Healthy,
-        };
-        Some(check.impact_for(Probe::Health)?.node_status(Some(status)))
-    };
-    let worst = report.checks.iter().filter_map(effect).max();
+    let worst = report
+        .checks
+        .iter()
+        .filter_map(|check| effect_on_node(check))
+        .max();
     Some(worst.unwrap_or(Status::Healthy)).into()
+}
+
+/// The status that `check` gives its node, or `None` if the check does not count.
+fn effect_on_node(check: &CheckState) -> Option<Status> {
+    let status = match check.status() {
+        CheckStatus::Degraded => Status::Degraded,
+        _ if fails(check) => Status::Unhealthy,
+        _ => Status::Healthy,
+    };
+    Some(check.impact_for(Probe::Health)?.node_status(Some(status)))
 }
 
 /// Parses a status. A status that only a later release has becomes `Degraded`, because `Unknown` means silence.

@@ -83,7 +83,7 @@ impl From<Status> for NodeStatus {
 }
 
 /// The displayed status of a check or reporter.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum CheckStatus {
     /// Its results are healthy. A single other result may not count yet, because of
@@ -94,7 +94,6 @@ pub enum CheckStatus {
     /// Its results are unhealthy, the check times out or panics, or the reporter has missed its heartbeat.
     Unhealthy,
     /// The check has no valid result: it never ran, is stale or is disabled. Its [`Cause`] says which.
-    #[default]
     Unknown,
     /// A reporter that has not reported yet.
     Starting,
