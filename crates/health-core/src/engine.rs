@@ -17,6 +17,7 @@ mod registry;
 mod runs;
 mod schedule;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -108,9 +109,11 @@ impl Engine {
     /// Judges the critical groups, the lifecycle and the probes. Each depends on the one before.
     fn recompute(&mut self, now: Now) {
         self.record_critical_groups(now);
-        let is_starting = self.node.checks_started && self.node.lifecycle == Lifecycle::Starting;
-        if is_starting && !self.checks.iter().any(Entry::is_awaited) {
-            self.node.has_run = true;
+        if self.node.is_started
+            && self.node.lifecycle == Lifecycle::Starting
+            && !self.checks.iter().any(Entry::is_awaited)
+        {
+            self.node.was_running = true;
             self.enter_lifecycle(Lifecycle::Running, now);
         }
         self.update_verdicts(now);
@@ -148,7 +151,7 @@ impl Engine {
         for &probe in Probe::ALL {
             let old = old.probe(probe);
             let new = new.probe(probe);
-            if (old.status, old.passing) != (new.status, new.passing) {
+            if old.status != new.status || old.passing != new.passing {
                 if probe == Probe::Health {
                     self.status_since = Some(now.wall);
                 }
@@ -186,18 +189,22 @@ impl Engine {
 
 /// The verdicts of all probes and groups. They hold until the next result expires, or the shutdown is overdue.
 fn judge_all(checks: &[Entry], groups: &[GroupEntry], node: &Node, now: Moment) -> Verdicts {
-    let verdict = |scope| judge(checks, node, scope, &Excluded::new(), now);
-    let probes = [Probe::Health, Probe::Ready, Probe::Live, Probe::Startup];
-    let groups = groups.iter().map(|entry| &entry.group);
-    let groups = groups.map(|group| (Arc::clone(&group.name), verdict(Scope::Group(group))));
+    let excluded = Excluded::new();
+    let probes = [Probe::Health, Probe::Ready, Probe::Live, Probe::Startup]
+        .map(|probe| judge(checks, node, Scope::Probe(probe), &excluded, now));
+    let mut group_verdicts = BTreeMap::new();
+    for GroupEntry { group, .. } in groups {
+        let verdict = judge(checks, node, Scope::Group(group), &excluded, now);
+        group_verdicts.insert(Arc::clone(&group.name), verdict);
+    }
     let deadlines = checks
         .iter()
         .map(Entry::expires)
         .chain([node.shutdown_deadline]);
     Verdicts {
         lifecycle: node.lifecycle,
-        probes: probes.map(|probe| verdict(Scope::Probe(probe))),
-        groups: groups.collect(),
+        probes,
+        groups: group_verdicts,
         valid_until: deadlines
             .filter(|at| now < *at)
             .min()

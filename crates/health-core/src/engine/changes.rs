@@ -62,7 +62,7 @@ impl Engine {
         for (probe, filter) in &mut self.changes.probes {
             let verdict = self.verdicts.probe(*probe);
             let to = match (*probe, verdict.status) {
-                (Probe::Health, NodeStatus::Degraded) if only_waits(&self.checks) => {
+                (Probe::Health, NodeStatus::Degraded) if are_healthy_or_pending(&self.checks) => {
                     filter.skip();
                     continue;
                 }
@@ -128,8 +128,9 @@ impl Engine {
         for index in 0..self.checks.len() {
             self.flush_check(index, now);
         }
-        let probes = self.changes.probes.iter_mut().map(|(_, filter)| filter);
-        probes.for_each(FlapFilter::reset);
+        for (_, filter) in &mut self.changes.probes {
+            filter.reset();
+        }
         self.tell_probes(now);
     }
 }
@@ -139,7 +140,7 @@ fn check_change(check: &mut Entry, node: &Node, now: Now) -> Option<Change> {
     let state = &check.state;
     let ends_with_node = match node.lifecycle {
         // A `main` that fails early drops its reporters. If the node starts after all, they are told then.
-        Lifecycle::Starting => !node.checks_started && state.cause == Cause::Dropped,
+        Lifecycle::Starting => !node.is_started && state.cause == Cause::Dropped,
         Lifecycle::Running => false,
         Lifecycle::Stopping => state.cause == Cause::Dropped,
         Lifecycle::Stopped => true,
@@ -170,8 +171,8 @@ fn check_change(check: &mut Entry, node: &Node, now: Now) -> Option<Change> {
     })
 }
 
-/// Whether all checks that count for the node's status are healthy, or wait for a first result that is not late yet.
-fn only_waits(checks: &[Entry]) -> bool {
+/// Whether all checks that count for the node's status are healthy or pending.
+fn are_healthy_or_pending(checks: &[Entry]) -> bool {
     members(checks, Scope::Probe(Probe::Health))
         .all(|(check, _)| check.is_pending() || check.counts() == Counts::As(Status::Healthy))
 }

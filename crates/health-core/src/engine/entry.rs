@@ -2,9 +2,34 @@
 //!
 //! 1. the latest result;
 //! 2. the status after the thresholds, which changes only when enough results in a row agree;
-//! 3. how it [counts](Entry::counts) for the node: with that status while the result is valid, and otherwise as unknown.
+//! 3. how it [counts](Entry::counts) for the node: with that status while the result is valid, otherwise as unknown.
 //!
 //! [`Validity`] decides between those two cases. The [`CheckState`] only shows these parts to readers.
+//!
+//! # While a check starts
+//!
+//! Two independent properties describe a new check. A disabled check has neither.
+//!
+//! | the check is | while | effect |
+//! |---|---|---|
+//! | [pending](Entry::is_pending) | it has no result, and the first one is not late yet | its status is not logged |
+//! | [awaited](Entry::is_awaited) | the node waits for it; see below | health and readiness fail as `starting` |
+//!
+//! The node waits only for a check that has never [passed](Entry::has_passed):
+//!
+//! | kind of check | awaited until | the startup probe |
+//! |---|---|---|
+//! | startup check | its first healthy or degraded result | fails while the check is awaited |
+//! | other critical check with a probe | its first result, even an unhealthy one | depends only on the lifecycle |
+//! | any other check | never awaited | depends only on the lifecycle |
+//!
+//! A pending check counts as unknown, except during a grace period, when it does not count at all. Every check is in
+//! its grace period until `Health::start` is called. A check that is added or enabled on a running node gets one too,
+//! unless it is awaited or replaces a failing check. So adding a check does not degrade the node before its first run.
+//!
+//! The lifecycle changes from `Starting` to `Running` as soon as `Health::start` was called and no check is awaited.
+//! The startup probe fails until then. The lifecycle never goes back: a check that is awaited later fails the probes
+//! as shown above, and the node stays `Running`.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -39,7 +64,7 @@ pub(super) struct Entry {
     validity: Validity,
     /// When the validity ends, unless a result or a heartbeat arrives.
     deadline: Moment,
-    /// Whether it was ever healthy or degraded. A replacement inherits this.
+    /// Whether any result was healthy or degraded. A check that replaces this one inherits it; a reporter does not.
     pub(super) has_passed: bool,
 
     /// The snapshot that readers see.
@@ -62,14 +87,14 @@ struct Latest {
 /// Whether there is a result that can be trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Validity {
-    /// There is no result yet, and the check does not count.
-    GracePeriod,
-    /// There is no result yet, and the check counts as unknown.
-    Pending,
+    /// There is no result yet. The check counts as unknown, or not at all if it has a grace period.
+    Pending { has_grace: bool },
+    /// The latest result counts.
     Valid,
     /// The latest result is too old, or the first one is late. A heartbeat that was missed during a suspension of the
     /// process counts as this too.
     Expired,
+    /// A reporter has missed its heartbeat, and counts as unhealthy.
     MissedHeartbeat,
 }
 
@@ -90,7 +115,7 @@ impl Entry {
             enabled: spec.enabled,
             latest: None,
             hysteresis: Hysteresis::default(),
-            validity: Validity::GracePeriod,
+            validity: Validity::Pending { has_grace: true },
             deadline: Moment::NEVER,
             has_passed: false,
             history: History::new(spec.history),
@@ -117,9 +142,9 @@ impl Entry {
         self.validity == Validity::Valid
     }
 
-    /// Whether it waits for a first result that is not late yet.
+    /// Whether the check waits for a first result that is not late yet.
     pub(super) fn is_pending(&self) -> bool {
-        self.enabled && matches!(self.validity, Validity::GracePeriod | Validity::Pending)
+        self.enabled && matches!(self.validity, Validity::Pending { .. })
     }
 
     pub(super) fn error(&self) -> Option<&str> {
@@ -133,7 +158,7 @@ impl Entry {
     pub(super) fn counts(&self) -> Counts {
         match (self.validity, self.hysteresis.status()) {
             _ if !self.enabled => Counts::NotAtAll,
-            (Validity::GracePeriod, _) => Counts::NotAtAll,
+            (Validity::Pending { has_grace: true }, _) => Counts::NotAtAll,
             (Validity::Valid, Some(status)) => Counts::As(status),
             (Validity::MissedHeartbeat, _) => Counts::As(Status::Unhealthy),
             _ => Counts::AsUnknown,
@@ -148,21 +173,18 @@ impl Entry {
         )
     }
 
-    /// Whether it is a critical or startup check that has never passed, so that the node is not ready.
-    fn has_yet_to_pass(&self) -> bool {
-        let is_critical =
-            || self.spec.impact == Impact::Critical && self.spec.probes != Probes::NONE;
-        self.enabled && !self.has_passed && (is_critical() || self.is_for_startup())
-    }
-
     pub(super) fn is_for_startup(&self) -> bool {
         self.spec.probes.contains(Probe::Startup)
     }
 
-    /// Whether the node is shown as starting because of it. A critical check that has failed makes the node unhealthy
-    /// instead, and the startup probe passes: a restart would not repair a dependency.
+    /// Whether the node is shown as starting because of this check. A critical check that has failed makes the node
+    /// unhealthy instead, and the startup probe passes: a restart would not repair a dependency.
     pub(super) fn is_awaited(&self) -> bool {
-        self.has_yet_to_pass() && (self.is_for_startup() || !self.has_result())
+        if !self.enabled || self.has_passed {
+            return false;
+        }
+        let is_critical = self.spec.impact == Impact::Critical && self.spec.probes != Probes::NONE;
+        self.is_for_startup() || (is_critical && !self.has_result())
     }
 
     /// When [`counts`](Self::counts) may change without a new result.
@@ -185,25 +207,29 @@ impl Entry {
         if now < self.expires() {
             return;
         }
-        (self.validity, self.deadline) = match self.heartbeat() {
-            None => (Validity::Expired, Moment::NEVER),
-            Some(period) if now.since(self.deadline) > SUSPENSION => {
-                (Validity::Expired, now.after(period))
+        match self.heartbeat() {
+            None => {
+                self.validity = Validity::Expired;
+                self.deadline = Moment::NEVER;
             }
-            Some(_) => (Validity::MissedHeartbeat, Moment::NEVER),
-        };
+            Some(period) if now.since(self.deadline) > SUSPENSION => {
+                self.validity = Validity::Expired;
+                self.deadline = now.after(period);
+            }
+            Some(_) => {
+                self.validity = Validity::MissedHeartbeat;
+                self.deadline = Moment::NEVER;
+            }
+        }
     }
 
-    /// Sets the deadline of the first result. A check that has yet to pass for readiness gets no grace period.
+    /// Sets the deadline of the first result. An awaited check gets no grace period.
     pub(super) fn expect_result(&mut self, may_have_grace: bool, now: Moment) {
         if self.has_result() {
             return;
         }
-        self.validity = if may_have_grace && !self.has_yet_to_pass() {
-            Validity::GracePeriod
-        } else {
-            Validity::Pending
-        };
+        let has_grace = may_have_grace && !self.is_awaited();
+        self.validity = Validity::Pending { has_grace };
         let spec = &self.spec;
         let first_run_ends = now
             .after(spec.initial_delay)
@@ -219,7 +245,7 @@ impl Entry {
         if !(self.is_reporter() && self.is_valid() && self.deadline == Moment::NEVER) {
             self.latest = None;
             self.hysteresis = Hysteresis::default();
-            self.validity = Validity::GracePeriod;
+            self.validity = Validity::Pending { has_grace: true };
             self.deadline = Moment::NEVER;
         }
     }
@@ -307,8 +333,10 @@ impl Entry {
         let old = &self.state;
         let from = old.status;
         // Reports share the snapshot, so changing it means copying it.
-        if (from, old.cause, old.counted, old.confirmation)
-            != (status, cause, counted, confirmation)
+        if status != from
+            || cause != old.cause
+            || counted != old.counted
+            || confirmation != old.confirmation
         {
             let state = Arc::make_mut(&mut self.state);
             state.status = status;

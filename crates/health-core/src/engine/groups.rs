@@ -30,7 +30,7 @@ impl Engine {
         if self.verdicts.groups.contains_key(&group.name) {
             return Err(Error::Taken(group.name.to_string()));
         }
-        if self.node.checks_started {
+        if self.node.is_started {
             self.check_members(&group)?;
         }
         let spec = Spec {
@@ -38,10 +38,14 @@ impl Engine {
             kind: Kind::Passive,
             ..Spec::new(&*group.name)
         };
-        let check = group.is_critical.then(|| self.register_reporter(spec, now));
+        let check = if group.is_critical {
+            Some(self.register_reporter(spec, now)?)
+        } else {
+            None
+        };
         self.groups.push(GroupEntry {
-            check: check.transpose()?,
             group,
+            check,
             report: None,
         });
         self.recompute(now);
@@ -61,8 +65,7 @@ impl Engine {
                     check: name.clone(),
                 });
             };
-            let shows_group = |other: &GroupEntry| other.check == Some(member.key);
-            if group.is_critical && self.groups.iter().any(shows_group) {
+            if group.is_critical && self.is_critical_group(member.key) {
                 return Err(Error::InvalidOption {
                     check: group.name.to_string(),
                     problem: format!("a critical group cannot list the critical group `{name}`"),
@@ -72,9 +75,17 @@ impl Engine {
         Ok(())
     }
 
+    /// Whether `key` belongs to the reporter that shows the status of a critical group.
+    fn is_critical_group(&self, key: Key) -> bool {
+        self.groups.iter().any(|entry| entry.check == Some(key))
+    }
+
     /// Records the results of the critical groups that have changed.
     pub(super) fn record_critical_groups(&mut self, now: Now) {
-        let groups = self.groups.iter().filter(|_| self.node.checks_started);
+        if !self.node.is_started {
+            return;
+        }
+        let groups = self.groups.iter();
         let changed: Vec<_> = groups.filter_map(|group| self.new_result(group)).collect();
         for (index, status, message) in changed {
             let result = Sanitized::trusted(status, Cause::Reported, message.to_string());

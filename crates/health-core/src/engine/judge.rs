@@ -54,13 +54,18 @@ pub(super) fn judge(
     }
 }
 
+fn judge_starting(checks: &[Entry], node: &Node) -> Verdict {
+    let message = messages::starting(node.is_started, checks);
+    Verdict::failing(NodeStatus::Starting, message)
+}
+
 fn judge_stopping(checks: &[Entry], node: &Node, probe: Option<Probe>, now: Moment) -> Verdict {
     let message = node.lifecycle.as_str();
     let (passing, message) = match probe {
         // A restart would cut the drain short, but a shutdown that hangs has to end.
         Some(Probe::Live) if node.shutdown_deadline <= now => (false, messages::OVERRUN),
         Some(Probe::Live) => (true, message),
-        Some(Probe::Startup) => (has_started(checks, node), message),
+        Some(Probe::Startup) => (passes_startup(checks, node), message),
         _ => (false, message),
     };
     Verdict {
@@ -71,20 +76,17 @@ fn judge_stopping(checks: &[Entry], node: &Node, probe: Option<Probe>, now: Mome
 }
 
 fn judge_checks(checks: &[Entry], node: &Node, scope: Scope<'_>, excluded: &Excluded) -> Verdict {
-    let is_starting = node.lifecycle == Lifecycle::Starting;
-    let starting = || {
-        let message = messages::starting(node.checks_started, checks);
-        Verdict::failing(NodeStatus::Starting, message)
-    };
     let (status, message) = match scope {
         Scope::Probe(Probe::Live) => return judge_liveness(checks, node, excluded),
-        Scope::Probe(Probe::Startup) if has_started(checks, node) => {
+        Scope::Probe(Probe::Startup) if passes_startup(checks, node) => {
             (Status::Healthy, "started".into())
         }
-        Scope::Probe(Probe::Startup) => return starting(),
-        _ if is_starting => return starting(),
+        Scope::Probe(Probe::Startup) => return judge_starting(checks, node),
+        _ if node.lifecycle == Lifecycle::Starting => return judge_starting(checks, node),
         // A critical or startup check may also be added to a running node.
-        Scope::Probe(_) if checks.iter().any(Entry::is_awaited) => return starting(),
+        Scope::Probe(_) if checks.iter().any(Entry::is_awaited) => {
+            return judge_starting(checks, node);
+        }
         Scope::Probe(_) => aggregate(Aggregation::WorstOf, &inputs(checks, scope, excluded)),
         Scope::Group(group) => aggregate_group(checks, group, excluded),
     };
@@ -114,10 +116,10 @@ fn judge_liveness(checks: &[Entry], node: &Node, excluded: &Excluded) -> Verdict
     }
 }
 
-/// Whether the startup probe passes: the node has been running, and no startup check has yet to pass.
-fn has_started(checks: &[Entry], node: &Node) -> bool {
-    let is_awaited = |check: &Entry| check.is_awaited() && check.is_for_startup();
-    node.has_run && !checks.iter().any(is_awaited)
+/// Whether the startup probe passes: the node has been running, and no startup check is awaited.
+fn passes_startup(checks: &[Entry], node: &Node) -> bool {
+    let mut startup_checks = checks.iter().filter(|check| check.is_for_startup());
+    node.was_running && !startup_checks.any(Entry::is_awaited)
 }
 
 /// The result that a critical group reports to the node; `None` while it waits for results of its members.
@@ -132,22 +134,35 @@ pub(super) fn judge_critical_group(
     let scope = Scope::Group(group);
     let counted = inputs(checks, scope, &Excluded::new());
     let in_grace = members(checks, scope).count() - counted.len();
-    let fails =
-        |inputs: &[Input<'_>]| group.effective_aggregation().status(inputs) == Status::Unhealthy;
-    let assuming = |status| -> Vec<_> {
-        let assumed = repeat_n(Input::new(Impact::NonCritical, status), in_grace);
-        counted.iter().copied().chain(assumed).collect()
-    };
     let is_waiting = if has_passed {
         // A quorum of 2 has one healthy member, and the other one was just replaced: keep the last result.
-        let is_undecided = counted.is_empty() || fails(&counted);
-        in_grace > 0 && is_undecided && !fails(&assuming(Some(Status::Healthy)))
+        let is_undecided = counted.is_empty() || fails(group, &counted);
+        in_grace > 0
+            && is_undecided
+            && !fails(
+                group,
+                &with_assumed(&counted, in_grace, Some(Status::Healthy)),
+            )
     } else {
         // A quorum of 2 has one healthy member, and the other one has not run yet: the node is still starting.
-        let all = assuming(None);
-        all.iter().any(|input| input.status.is_none()) && fails(&all)
+        let all = with_assumed(&counted, in_grace, None);
+        all.iter().any(|input| input.status.is_none()) && fails(group, &all)
     };
-    (!is_waiting).then(|| aggregate_group(checks, group, &Excluded::new()))
+    if is_waiting {
+        return None;
+    }
+    Some(aggregate_group(checks, group, &Excluded::new()))
+}
+
+/// Whether `group` is unhealthy with these inputs.
+fn fails(group: &Group, inputs: &[Input<'_>]) -> bool {
+    group.effective_aggregation().status(inputs) == Status::Unhealthy
+}
+
+/// Returns `inputs`, followed by `count` non-critical members that are assumed to have `status`.
+fn with_assumed<'a>(inputs: &[Input<'a>], count: usize, status: Option<Status>) -> Vec<Input<'a>> {
+    let assumed = repeat_n(Input::new(Impact::NonCritical, status), count);
+    inputs.iter().copied().chain(assumed).collect()
 }
 
 fn aggregate_group(checks: &[Entry], group: &Group, excluded: &Excluded) -> (Status, Arc<str>) {
@@ -190,22 +205,21 @@ pub(super) fn inputs<'a>(
     scope: Scope<'a>,
     excluded: &Excluded,
 ) -> Vec<Input<'a>> {
-    let input = |(check, impact): (&'a Entry, Impact)| {
+    let mut inputs = Vec::with_capacity(checks.len());
+    for (check, impact) in members(checks, scope) {
         let (status, rating) = match check.counts() {
-            Counts::NotAtAll => return None,
+            Counts::NotAtAll => continue,
             _ if excluded.contains(check.name()) => (Some(Status::Healthy), 1.0),
             Counts::AsUnknown => (None, 0.0),
             Counts::As(status) => (Some(status), check.state.score),
         };
-        Some(Input {
+        inputs.push(Input {
             name: check.name(),
             impact,
             status,
             score: rating,
             is_stale: status.is_none() && check.has_result(),
-        })
-    };
-    let mut inputs = Vec::with_capacity(checks.len());
-    inputs.extend(members(checks, scope).filter_map(input));
+        });
+    }
     inputs
 }

@@ -15,13 +15,13 @@ use super::node::MaintenanceSource;
 impl Engine {
     /// Starts the schedules of all checks, unless the node was started or is stopping.
     pub(crate) fn start(&mut self, now: Now) -> Result<(), Error> {
-        if self.node.checks_started || self.node.lifecycle >= Lifecycle::Stopping {
+        if self.node.is_started || self.node.lifecycle >= Lifecycle::Stopping {
             return Ok(());
         }
         for entry in &self.groups {
             self.check_members(&entry.group)?;
         }
-        self.node.checks_started = true;
+        self.node.is_started = true;
         for index in 0..self.checks.len() {
             self.expect_result(index, false, now);
         }
@@ -31,7 +31,7 @@ impl Engine {
     }
 
     pub(crate) fn is_started(&self) -> bool {
-        self.node.checks_started
+        self.node.is_started
     }
 
     /// Begins the maintenance of `source`, or ends it if there is no `reason`.

@@ -26,8 +26,10 @@ fn list(names: impl ExactSizeIterator<Item = String>) -> String {
 
 /// Names the failing checks, the worst first, or says that all are healthy.
 pub(super) fn checks(aggregation: Aggregation, inputs: &[Input<'_>]) -> Arc<str> {
-    let is_failing = |input: &&Input<'_>| input.status != Some(Status::Healthy);
-    let mut failing: Vec<_> = inputs.iter().filter(is_failing).collect();
+    let mut failing: Vec<_> = inputs
+        .iter()
+        .filter(|input| input.status != Some(Status::Healthy))
+        .collect();
     failing.sort_by_key(|input| match input.status {
         Some(Status::Unhealthy) => (input.impact, 0),
         None => (input.impact, 1),
@@ -55,8 +57,8 @@ pub(super) fn checks(aggregation: Aggregation, inputs: &[Input<'_>]) -> Arc<str>
 }
 
 /// Names the checks that a starting node waits for, the startup checks first.
-pub(super) fn starting(started: bool, checks: &[Entry]) -> Arc<str> {
-    if !started {
+pub(super) fn starting(is_started: bool, checks: &[Entry]) -> Arc<str> {
+    if !is_started {
         return "starting: `Health::start` has not been called".into();
     }
     let mut awaited: Vec<_> = checks.iter().filter(|check| check.is_awaited()).collect();

@@ -23,10 +23,10 @@ pub(crate) enum MaintenanceSource {
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) lifecycle: Lifecycle,
-    /// Whether `Health::start` was called.
-    pub(super) checks_started: bool,
-    /// Whether the node has been running, which the startup probe remembers.
-    pub(super) has_run: bool,
+    /// Whether `Health::start` was called. The lifecycle stays `Starting` after that while a check is awaited.
+    pub(super) is_started: bool,
+    /// Whether the lifecycle has ever been `Running`. A node that stops while it is starting skips that stage.
+    pub(super) was_running: bool,
     /// From this moment on, liveness of a stopping node fails.
     pub(super) shutdown_deadline: Moment,
     /// The reasons for maintenance, indexed by [`MaintenanceSource`].
@@ -39,8 +39,8 @@ impl Default for Node {
     fn default() -> Self {
         Self {
             lifecycle: Lifecycle::Starting,
-            checks_started: false,
-            has_run: false,
+            is_started: false,
+            was_running: false,
             shutdown_deadline: Moment::NEVER,
             maintenance: Default::default(),
             stall: Duration::ZERO,

@@ -110,7 +110,7 @@ impl Engine {
     /// A check that is added to a running node has a grace period, unless it replaces a failing check.
     pub(super) fn expect_result(&mut self, index: usize, replaces_failure: bool, now: Now) {
         let entry = self.checks.get_mut(index);
-        if let Some(entry) = entry.filter(|entry| entry.enabled && self.node.checks_started) {
+        if let Some(entry) = entry.filter(|entry| entry.enabled && self.node.is_started) {
             let is_running = self.node.lifecycle != Lifecycle::Starting;
             entry.expect_result(is_running && !replaces_failure, now.mono);
             if self.node.lifecycle != Lifecycle::Stopped {

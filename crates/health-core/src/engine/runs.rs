@@ -41,8 +41,10 @@ pub(crate) enum NextStep {
 impl Engine {
     /// Starts a run if it is due or requested, and no other one is in progress.
     pub(crate) fn begin(&mut self, key: Key, now: Now) -> NextStep {
-        let entry = self.checks.iter_mut().find(|entry| entry.key == key);
-        let Some(entry) = entry.filter(|_| self.node.lifecycle != Lifecycle::Stopped) else {
+        if self.node.lifecycle == Lifecycle::Stopped {
+            return NextStep::Exit;
+        }
+        let Some(entry) = self.checks.iter_mut().find(|entry| entry.key == key) else {
             return NextStep::Exit;
         };
         let schedule = &mut entry.schedule;
@@ -192,7 +194,7 @@ impl Engine {
         if !entry.enabled {
             return Err(Error::Disabled(name.to_owned()));
         }
-        if !self.node.checks_started || self.node.lifecycle == Lifecycle::Stopped {
+        if !self.node.is_started || self.node.lifecycle == Lifecycle::Stopped {
             return Err(Error::NotRunning(name.to_owned()));
         }
         let schedule = &mut entry.schedule;

@@ -104,20 +104,17 @@ impl Schedule {
             Some(Status::Unhealthy) => self.unhealthy_runs.saturating_add(1),
             _ => 0,
         };
-        let jitter = |max| jitter(seed, self.started_runs, max);
-        let regular = next_slot(self.slot, spec.interval, now).after(jitter(spec.jitter));
+        let delay = jitter(seed, self.started_runs, spec.jitter);
+        let mut next = next_slot(self.slot, spec.interval, now).after(delay);
         let confirm = spec.effective_confirm_interval();
         let confirm = confirm.filter(|_| hysteresis.wants_confirmation());
         let retry = backoff(self.unhealthy_runs, spec.interval);
-        // Replicas that see the same outage must not repeat the check at the same time.
-        let repeated = confirm
-            .into_iter()
-            .chain(retry)
-            .min()
-            .map_or(Moment::NEVER, |pause| {
-                now.after(pause.saturating_sub(jitter(pause / 4)))
-            });
-        self.starts_at = regular.min(repeated).max(began.after(spec.min_interval));
+        if let Some(pause) = confirm.into_iter().chain(retry).min() {
+            // Replicas that see the same outage must not repeat the check at the same time.
+            let advance = jitter(seed, self.started_runs, pause / 4);
+            next = next.min(now.after(pause.saturating_sub(advance)));
+        }
+        self.starts_at = next.max(began.after(spec.min_interval));
     }
 
     /// When the run in progress counts as a timeout next, even if its task is blocked.

@@ -54,7 +54,7 @@ impl Schedule {
         }
         self.check_liveness();
         let holds_startup = |model: &CheckModel| model.is_for_startup() && model.is_awaited();
-        let has_started = self.has_run && !self.checks.values().any(holds_startup);
+        let has_started = self.was_running && !self.checks.values().any(holds_startup);
         let startup = self.verdicts.probe(Probe::Startup);
         assert_eq!(startup.passing, has_started, "startup");
         for group in &self.groups {

@@ -40,7 +40,7 @@ pub(super) struct Schedule {
     /// The expected lifecycle.
     pub(super) lifecycle: Lifecycle,
     /// Whether the expected lifecycle has been `Running`.
-    pub(super) has_run: bool,
+    pub(super) was_running: bool,
     pub(super) checks: BTreeMap<&'static str, CheckModel>,
     pub(super) groups: Vec<Group>,
     tasks: Vec<Task>,
@@ -82,7 +82,7 @@ impl Schedule {
             engine,
             is_started: false,
             lifecycle: Lifecycle::Starting,
-            has_run: false,
+            was_running: false,
             checks: BTreeMap::new(),
             groups: Vec::new(),
             tasks: Vec::new(),
@@ -176,7 +176,7 @@ impl Schedule {
         let is_starting = self.is_started && self.lifecycle == Lifecycle::Starting;
         if is_starting && !self.checks.values().any(CheckModel::is_awaited) {
             self.lifecycle = Lifecycle::Running;
-            self.has_run = true;
+            self.was_running = true;
         }
     }
 
