@@ -20,6 +20,7 @@ use crate::model::outcome::Outcome;
 use crate::model::readiness::KeptReady;
 use crate::model::status::{Lifecycle, NodeStatus, Probe};
 use crate::reporter::{Reporter, ReporterSpec};
+use crate::verdict::Verdict;
 
 pub use crate::driver::stall::{runtime_stall, watch_runtime};
 pub use crate::error::debug_as_sentence;
@@ -80,15 +81,15 @@ pub fn passes_without(health: &Health, probe: Probe, excluded: &BTreeSet<String>
     shared.read(|engine, now| engine.passes_without(probe, excluded, now))
 }
 
-/// Like [`passes_without`], for a group; `None` if there is no such group. A failing group keeps failing if all of
-/// its checks are excluded.
-pub fn group_passes_without(
+/// Like [`Health::group_verdict`], but a failing group is judged again as if the `excluded` checks were healthy. It
+/// keeps failing if all of its checks are excluded.
+pub fn group_verdict_without(
     health: &Health,
     name: &str,
     excluded: &BTreeSet<String>,
-) -> Option<bool> {
+) -> Option<Verdict> {
     let shared = health.shared();
-    shared.read(|engine, now| engine.group_passes_without(name, excluded, now))
+    shared.read(|engine, now| engine.group_verdict_without(name, excluded, now))
 }
 
 /// Keeps the node ready while the critical check `name` fails. `reason` is shown with the check; `None` lets the
@@ -137,12 +138,11 @@ pub fn warn_if_unstarted(health: &Health) {
     {
         // The log may be blocked, and a probe must not wait for it.
         let log = dispatcher::get_default(Dispatch::clone);
-        let warn = move || {
+        let _ = spawn_thread("health-log", move || {
             let _log = dispatcher::set_default(&log);
             tracing::warn!(
                 "no check runs and the node is not ready until `Health::start` is called"
             );
-        };
-        let _ = spawn_thread("health-log", warn);
+        });
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use health_core::integration::{
-    HealthResponse, extension_json, group_passes_without, passes_without, warn_if_unstarted,
+    HealthResponse, extension_json, group_verdict_without, passes_without, warn_if_unstarted,
 };
 use health_core::{Health, NodeStatus, Probe};
 use http::{Method, Request, Response, StatusCode};
@@ -131,12 +131,14 @@ impl HealthService {
             "startup", "startupz",
         ];
         let Inner { access, prefix, .. } = &*self.inner;
-        let has_root = |path: &&str| {
-            path.split('/')
-                .nth(1)
-                .is_some_and(|root| ROOTS.contains(&root))
+        let Some(path) = path.strip_prefix(prefix) else {
+            return false;
         };
-        match path.strip_prefix(prefix).filter(has_root).and_then(route) {
+        let root = path.split('/').nth(1).unwrap_or_default();
+        if !ROOTS.contains(&root) {
+            return false;
+        }
+        match route(path) {
             None => false,
             Some(Route::Page | Route::PageState) if !cfg!(feature = "ui") => false,
             #[cfg(feature = "prometheus")]
@@ -241,12 +243,6 @@ impl Inner {
     /// A group comes before a check of the same name. `liveness` and `readiness` always exist.
     fn resolve<'a>(&self, path: ActuatorPath<'a>) -> Option<Route<'a>> {
         let health = &self.health;
-        let is_group = |name| health.group_verdict(name).is_some();
-        let probe = |name| match name {
-            "liveness" => Some(Probe::Live),
-            "readiness" => Some(Probe::Ready),
-            _ => None,
-        };
         match path {
             ActuatorPath::Node => Some(Route::Report),
             // A group that replaces the probe must not hide a maintenance or a start.
@@ -258,22 +254,26 @@ impl Inner {
             {
                 Some(Route::Probe(Probe::Ready))
             }
-            ActuatorPath::Component(name) if is_group(name) => Some(Route::Group(name)),
-            ActuatorPath::Component(name) => match probe(name) {
+            ActuatorPath::Component(name) if self.is_group(name) => Some(Route::Group(name)),
+            ActuatorPath::Component(name) => match actuator_probe(name) {
                 Some(probe) => Some(Route::Probe(probe)),
                 None => health.check_state(name).map(|_| Route::Check(name)),
             },
             ActuatorPath::Member { group, check } => {
-                let is_member = if is_group(group) {
+                let is_member = if self.is_group(group) {
                     health.group_report(group)?.check(check).is_some()
                 } else {
-                    let probe = probe(group)?;
+                    let probe = actuator_probe(group)?;
                     let check = health.check_state(check)?;
                     check.spec().impact_for(probe).is_some()
                 };
                 is_member.then_some(Route::Check(check))
             }
         }
+    }
+
+    fn is_group(&self, name: &str) -> bool {
+        self.health.group_verdict(name).is_some()
     }
 
     /// Responds with the report of the node or a group; `None` if there is no such group.
@@ -298,7 +298,7 @@ impl Inner {
             let health = &self.health;
             match group {
                 None => passes_without(health, Probe::Health, excluded),
-                Some(name) => group_passes_without(health, name, excluded)?,
+                Some(name) => group_verdict_without(health, name, excluded)?.passing,
             }
         };
         let groups = self.health.group_names();
@@ -364,6 +364,15 @@ impl Inner {
         let check = self.health.check_state(name)?;
         let history = self.health.history(name)?;
         Some(response::json(native::history(&check, &history)))
+    }
+}
+
+/// The probe that Spring Boot Actuator calls `name`.
+fn actuator_probe(name: &str) -> Option<Probe> {
+    match name {
+        "liveness" => Some(Probe::Live),
+        "readiness" => Some(Probe::Ready),
+        _ => None,
     }
 }
 

@@ -11,7 +11,7 @@ use crate::model::readiness::ReadinessOverride;
 use crate::model::report::Report;
 use crate::model::state::CheckState;
 use crate::model::status::{Lifecycle, Probe};
-use crate::verdict::Verdicts;
+use crate::verdict::{Verdict, Verdicts};
 
 use super::Engine;
 use super::entry::Entry;
@@ -25,24 +25,33 @@ impl Engine {
 
     /// Whether `probe` passes if the `excluded` checks count as healthy.
     pub(crate) fn passes_without(&self, probe: Probe, excluded: &Excluded, now: Now) -> bool {
-        self.passes(Scope::Probe(probe), excluded, now)
+        self.verdict_without(Scope::Probe(probe), excluded, now)
+            .passing
     }
 
-    /// Like [`passes_without`](Self::passes_without), for a group; `None` if there is none of that name.
-    pub(crate) fn group_passes_without(
+    /// The verdict of a group; `None` if there is none of that name. If the group fails, it is judged again with the
+    /// `excluded` checks as healthy.
+    pub(crate) fn group_verdict_without(
         &self,
         name: &str,
         excluded: &Excluded,
         now: Now,
-    ) -> Option<bool> {
-        let mut groups = self.groups.iter().map(|entry| &entry.group);
-        let scope = Scope::Group(groups.find(|group| &*group.name == name)?);
+    ) -> Option<Verdict> {
+        let entry = self
+            .groups
+            .iter()
+            .find(|entry| &*entry.group.name == name)?;
+        let scope = Scope::Group(&entry.group);
         // Excluding all members leaves an empty group, which must not fail a group that passes.
-        Some(self.passes(scope, &Excluded::new(), now) || self.passes(scope, excluded, now))
+        let verdict = self.verdict_without(scope, &Excluded::new(), now);
+        if verdict.passing {
+            return Some(verdict);
+        }
+        Some(self.verdict_without(scope, excluded, now))
     }
 
-    fn passes(&self, scope: Scope<'_>, excluded: &Excluded, now: Now) -> bool {
-        judge(&self.checks, &self.node, scope, excluded, now.mono).passing
+    fn verdict_without(&self, scope: Scope<'_>, excluded: &Excluded, now: Now) -> Verdict {
+        judge(&self.checks, &self.node, scope, excluded, now.mono)
     }
 
     /// The report on the node; the same `Arc` as long as nothing changes.
@@ -80,12 +89,15 @@ impl Engine {
         if self.node.lifecycle >= Lifecycle::Stopping {
             return Some(ReadinessOverride::Stopping);
         }
-        self.node.overriding(Some(Probe::Ready)).or_else(|| {
-            let mut failing = self.checks.iter().filter(|check| check.is_failing());
-            let reason = failing.find_map(|check| check.state.kept_ready)?;
-            let is_ready = self.verdicts.probe(Probe::Ready).passing;
-            is_ready.then_some(ReadinessOverride::KeptReady(reason))
-        })
+        if let Some(reason) = self.node.overriding(Some(Probe::Ready)) {
+            return Some(reason);
+        }
+        if !self.verdicts.probe(Probe::Ready).passing {
+            return None;
+        }
+        let mut failing = self.checks.iter().filter(|check| check.is_failing());
+        let reason = failing.find_map(|check| check.state.kept_ready)?;
+        Some(ReadinessOverride::KeptReady(reason))
     }
 
     /// The report on a group, derived from the report on the node; `None` if there is none of that name.

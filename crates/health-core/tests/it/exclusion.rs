@@ -1,6 +1,6 @@
 //! Excluded checks count as healthy.
 
-use health_core::integration::{group_passes_without, passes_without};
+use health_core::integration::{group_verdict_without, passes_without};
 use health_core::{Aggregation, Group, Health, Probe, Reporter, ReporterSpec};
 
 use crate::support::names;
@@ -49,11 +49,8 @@ async fn excluded_checks_count_as_healthy() {
             passes,
             "{case}"
         );
-        assert_eq!(
-            group_passes_without(&health, "all", &excluded),
-            Some(passes),
-            "{case}"
-        );
+        let group = group_verdict_without(&health, "all", &excluded);
+        assert_eq!(group.map(|verdict| verdict.passing), Some(passes), "{case}");
     }
 }
 
