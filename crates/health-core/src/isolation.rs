@@ -29,9 +29,11 @@ use std::task::Poll;
 pub async fn catch_panic<F: Future>(make: impl FnOnce() -> F) -> Result<F::Output, String> {
     let mut work = pin!(Some(catch(make)?));
     let result = poll_fn(|task| {
-        let poll = || work.as_mut().as_pin_mut().map(|work| work.poll(task));
-        match catch(poll) {
-            Ok(polled) => polled.map_or(Poll::Pending, |polled| polled.map(Ok)),
+        let Some(work) = work.as_mut().as_pin_mut() else {
+            return Poll::Pending;
+        };
+        match catch(|| work.poll(task)) {
+            Ok(polled) => polled.map(Ok),
             Err(text) => Poll::Ready(Err(text)),
         }
     })

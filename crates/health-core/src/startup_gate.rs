@@ -24,10 +24,13 @@ impl StartupGate {
 
     /// Opens the gate unless a task is pending, and returns whether it is open.
     pub fn try_open(&self) -> bool {
-        let is_open = || self.is_open.load(Ordering::Acquire);
-        if !is_open() && self.pending_tasks.load(Ordering::Acquire) == 0 {
+        if !self.is_open() && self.pending_tasks.load(Ordering::Acquire) == 0 {
             self.is_open.store(true, Ordering::Release);
         }
-        is_open()
+        self.is_open()
+    }
+
+    fn is_open(&self) -> bool {
+        self.is_open.load(Ordering::Acquire)
     }
 }

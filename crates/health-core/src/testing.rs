@@ -43,8 +43,8 @@ pub struct Manual(Arc<Mutex<Outcome>>);
 pub fn manual(name: impl Into<String>, outcome: impl Into<Outcome>) -> (Registration, Manual) {
     let outcome = Arc::new(Mutex::new(outcome.into()));
     let handle = Manual(Arc::clone(&outcome));
-    let run = move |_| ready(lock(&outcome).clone());
-    (check_fn(name, run), handle)
+    let check = check_fn(name, move |_| ready(lock(&outcome).clone()));
+    (check, handle)
 }
 
 impl Manual {

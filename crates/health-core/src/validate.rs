@@ -87,10 +87,9 @@ impl Spec {
 ///
 /// The name is not allowed.
 pub fn validate_name(name: &str) -> Result<(), Error> {
-    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | ':');
     // `.` and `..` have a meaning of their own in a path.
     let is_valid = (1..=MAX_NAME).contains(&name.len())
-        && name.chars().all(allowed)
+        && name.chars().all(is_name_char)
         && name.chars().any(|c| c != '.');
     if is_valid {
         Ok(())
@@ -99,6 +98,10 @@ pub fn validate_name(name: &str) -> Result<(), Error> {
         let name = sanitize_line(name.into(), &Redaction::default(), MAX_NAME);
         Err(Error::InvalidName(name.into_owned()))
     }
+}
+
+fn is_name_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | ':')
 }
 
 #[cfg(test)]

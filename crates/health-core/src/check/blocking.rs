@@ -60,11 +60,11 @@ impl Check for Blocking {
         let (sender, result) = oneshot::channel();
         let call = Arc::clone(&self.call);
         let context = cx.clone();
-        let run = move || {
+        let spawned = spawn_thread("health-blocking", move || {
             let outcome = catch(|| call(&context)).unwrap_or_else(|text| Outcome::panicked(&text));
             let _ = sender.send(outcome);
-        };
-        if let Err(error) = spawn_thread("health-blocking", run) {
+        });
+        if let Err(error) = spawned {
             return Outcome::unhealthy("cannot start a thread for the check").with_error(error);
         }
         let (started, result) = running.insert((clock::instant(), result));

@@ -1,7 +1,7 @@
 //! Detects from a dedicated thread that the application's runtime is blocked.
 
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::mpsc::sync_channel;
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{io, thread};
@@ -37,13 +37,15 @@ pub fn watch_runtime(health: &Health, runtime: Handle) -> io::Result<()> {
         return Ok(());
     }
     // The log may block for the same reason as the application.
-    let (logs, pending) = sync_channel(MAX_PENDING_LOGS);
-    let write = move || pending.into_iter().for_each(PendingLogs::write);
-    spawn_thread("health-stall-log", write)?;
+    let (logs, pending) = sync_channel::<PendingLogs>(MAX_PENDING_LOGS);
+    spawn_thread("health-stall-log", move || {
+        for lines in pending {
+            lines.write();
+        }
+    })?;
     let shared = Arc::downgrade(shared);
-    let log = move |lines| drop(logs.try_send(lines));
     spawn_thread("health-stall", move || {
-        watch(&shared, &runtime, &ticks, log);
+        watch(&shared, &runtime, &ticks, &logs);
     })
 }
 
@@ -53,7 +55,12 @@ pub fn runtime_stall(health: &Health) -> Duration {
     TICK * ticks.map_or(0, |ticks| ticks.load(Ordering::Relaxed))
 }
 
-fn watch(shared: &Weak<Shared>, runtime: &Handle, ticks: &AtomicU32, log: impl Fn(PendingLogs)) {
+fn watch(
+    shared: &Weak<Shared>,
+    runtime: &Handle,
+    ticks: &AtomicU32,
+    logs: &SyncSender<PendingLogs>,
+) {
     let mut probe = runtime.spawn(async {});
     // The application may block while it starts. Those ticks do not count for the probes.
     let mut ticks_while_running = 0;
@@ -77,7 +84,7 @@ fn watch(shared: &Weak<Shared>, runtime: &Handle, ticks: &AtomicU32, log: impl F
         let stall = TICK * ticks_while_running;
         let lines = shared.update_deferring_logs(|engine, now| engine.set_stall(stall, now));
         if !lines.0.is_empty() {
-            log(lines);
+            let _ = logs.try_send(lines);
         }
     }
 }

@@ -95,10 +95,10 @@ impl HealthBuilder {
 
     /// Builds the node, which is not started yet.
     pub fn build(self) -> Health {
-        let sanitize = |text: String| sanitize_line(text.into(), &self.redaction, MAX_IDENTITY);
+        let node_id = self.node_id.unwrap_or_else(host_name);
         let identity = Identity {
-            node_id: sanitize(self.node_id.unwrap_or_else(host_name)).into(),
-            version: sanitize(self.version).into(),
+            node_id: sanitize_line(node_id.into(), &self.redaction, MAX_IDENTITY).into(),
+            version: sanitize_line(self.version.into(), &self.redaction, MAX_IDENTITY).into(),
         };
         let inner = Arc::new(Inner {
             shared: Arc::new(Shared::new(identity, self.redaction)),

@@ -91,9 +91,12 @@ impl Input<'_> {
 #[allow(clippy::cast_precision_loss, reason = "a million")]
 pub(crate) fn mean_score(inputs: &[Input<'_>]) -> f64 {
     let one = SCORE_ONE as f64;
-    let weighted = |input: &Input<'_>| input.impact.weight() * (input.score * one).round();
-    let sum: f64 = inputs.iter().map(weighted).sum();
-    let weight: f64 = inputs.iter().map(|input| input.impact.weight()).sum();
+    let mut sum = 0.0;
+    let mut weight = 0.0;
+    for input in inputs {
+        sum += input.impact.weight() * (input.score * one).round();
+        weight += input.impact.weight();
+    }
     if weight > 0.0 {
         sum / (weight * one)
     } else {
@@ -103,12 +106,13 @@ pub(crate) fn mean_score(inputs: &[Input<'_>]) -> f64 {
 
 /// The best status that at least `needed` inputs reach.
 fn at_least(needed: usize, inputs: &[Input<'_>]) -> Status {
-    let is_reached = |limit: &Status| {
+    for limit in [Status::Healthy, Status::Degraded] {
         let statuses = inputs.iter().filter_map(|input| input.status);
-        statuses.filter(|status| status <= limit).count() >= needed
-    };
-    let mut candidates = [Status::Healthy, Status::Degraded].into_iter();
-    candidates.find(is_reached).unwrap_or(Status::Unhealthy)
+        if statuses.filter(|status| *status <= limit).count() >= needed {
+            return limit;
+        }
+    }
+    Status::Unhealthy
 }
 
 /// A threshold that is NaN is never reached, so the status is unhealthy.

@@ -23,7 +23,8 @@ impl Default for Thresholds {
 
 impl Thresholds {
     fn needed(self, worse: bool) -> u32 {
-        if worse { self.down } else { self.up }.max(1)
+        let threshold = if worse { self.down } else { self.up };
+        threshold.max(1)
     }
 }
 

@@ -59,13 +59,13 @@ pub struct Totals {
 
 impl Totals {
     fn count(&mut self, status: Status, cause: Cause) {
-        *match (cause, status) {
-            (Cause::Timeout, _) => &mut self.timeouts,
-            (Cause::Panic, _) => &mut self.panics,
-            (_, Status::Healthy) => &mut self.healthy,
-            (_, Status::Degraded) => &mut self.degraded,
-            (_, Status::Unhealthy) => &mut self.unhealthy,
-        } += 1;
+        match (cause, status) {
+            (Cause::Timeout, _) => self.timeouts += 1,
+            (Cause::Panic, _) => self.panics += 1,
+            (_, Status::Healthy) => self.healthy += 1,
+            (_, Status::Degraded) => self.degraded += 1,
+            (_, Status::Unhealthy) => self.unhealthy += 1,
+        }
     }
 }
 

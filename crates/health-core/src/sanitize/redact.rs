@@ -84,14 +84,13 @@ impl Redaction {
     /// number is a measurement.
     pub(crate) fn is_secret_number(&self, key: &str) -> bool {
         let folded = fold(key);
-        let ends_with = |endings: &[&str]| endings.iter().any(|end| folded.ends_with(end));
         SECRET_WORDS.contains(&folded.as_str())
-            || ends_with(&SECRET_PARTS)
-            || has_secret_part(&folded) && (ends_with(&SECRET_WORDS) || folded.ends_with("key"))
+            || ends_with_any(&folded, &SECRET_PARTS)
+            || has_secret_part(&folded) && (ends_with_any(&folded, &SECRET_WORDS) || folded.ends_with("key"))
             || self.extra.iter().any(|part| folded.contains(part))
-            || VARIABLE_ENDINGS.iter().any(|end| key.ends_with(end))
+            || ends_with_any(key, &VARIABLE_ENDINGS)
             // As in `DB_PASS` and `requirepass`.
-            || ends_with(&["pass", "pw"]) && !ends_with(&["bypass", "compass"])
+            || ends_with_any(&folded, &["pass", "pw"]) && !ends_with_any(&folded, &["bypass", "compass"])
     }
 
     /// `text` without credentials; borrowed when there were none.
@@ -153,6 +152,10 @@ impl Redaction {
     }
 }
 
+fn ends_with_any(text: &str, endings: &[&str]) -> bool {
+    endings.iter().any(|ending| text.ends_with(ending))
+}
+
 fn has_secret_part(folded: &str) -> bool {
     SECRET_PARTS.iter().any(|part| folded.contains(part))
 }
@@ -165,10 +168,12 @@ fn has_scheme(value: &str) -> bool {
 
 /// Whether one of the first two words of `value` is too long for prose, or mixes letters and digits.
 fn has_token(value: &str) -> bool {
-    let is_mixed =
-        |word: &str| word.contains(char::is_numeric) && word.contains(char::is_alphabetic);
     let mut words = truncate(value, 64).split_whitespace().take(2);
-    words.any(|word| word.len() >= 20 || is_mixed(word))
+    words.any(|word| word.len() >= 20 || has_letters_and_digits(word))
+}
+
+fn has_letters_and_digits(word: &str) -> bool {
+    word.contains(char::is_numeric) && word.contains(char::is_alphabetic)
 }
 
 fn is_key_char(c: char) -> bool {
@@ -217,11 +222,11 @@ fn unquoted_length(value: &str) -> usize {
 /// Whether `c` ends a value without quotes. A password may contain punctuation, so punctuation ends it only if
 /// another key follows, or no word.
 fn ends_value(c: char, after: &str) -> bool {
-    let is_delimiter = || {
-        let word = until(truncate(after, 64), |c| !is_key_char(c));
-        word.is_empty() || rest_of(after, word.len()).starts_with(['=', ':'])
-    };
-    c.is_whitespace() || "&\"',;)}]".contains(c) && is_delimiter()
+    if !"&\"',;)}]".contains(c) {
+        return c.is_whitespace();
+    }
+    let word = until(truncate(after, 64), |c| !is_key_char(c));
+    word.is_empty() || rest_of(after, word.len()).starts_with(['=', ':'])
 }
 
 fn until(text: &str, stop: impl FnMut(char) -> bool) -> &str {
@@ -232,6 +237,18 @@ fn rest_of(text: &str, at: usize) -> &str {
     text.get(at..).unwrap_or_default()
 }
 
+/// The length of the URL with which `text` begins. A password may contain quotes, so only whitespace or a quote before
+/// a comma ends the URL.
+fn url_length(text: &str) -> usize {
+    for (at, c) in text.char_indices() {
+        let is_closing_quote = matches!(c, '"' | '\'') && rest_of(text, at + 1).starts_with(',');
+        if c.is_whitespace() || is_closing_quote {
+            return at;
+        }
+    }
+    text.len()
+}
+
 /// Masks the user info of the URL whose scheme ends at `colon`.
 fn mask_url(out: &mut Masked<'_>, colon: usize) -> usize {
     let start = colon + "://".len();
@@ -239,15 +256,7 @@ fn mask_url(out: &mut Masked<'_>, colon: usize) -> usize {
         return start;
     }
     let rest = rest_of(out.text, start);
-    // A password may contain quotes, so only a quote before a comma ends the URL.
-    let ends = |(at, c): &(usize, char)| {
-        c.is_whitespace() || matches!(c, '"' | '\'') && rest_of(rest, at + 1).starts_with(',')
-    };
-    let length = rest
-        .char_indices()
-        .find(ends)
-        .map_or(rest.len(), |(at, _)| at);
-    let url = rest.get(..length).unwrap_or_default();
+    let url = rest.get(..url_length(rest)).unwrap_or_default();
     let authority = until(url, |c| matches!(c, '/' | '?' | '#'));
     // A password or a port.
     let after_colon = authority

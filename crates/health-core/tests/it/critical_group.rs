@@ -50,10 +50,8 @@ async fn the_group_decides_readiness_once_its_members_allow_a_decision() {
 #[tokio::test(start_paused = true)]
 async fn members_keep_their_intervals_and_thresholds() {
     let health = Health::new();
-    let (east, west) = (
-        ManualCheck::new(Outcome::healthy),
-        ManualCheck::new(Outcome::healthy),
-    );
+    let east = ManualCheck::new(Outcome::healthy);
+    let west = ManualCheck::new(Outcome::healthy);
     let quick = east.check("east").interval(secs(1));
     let patient = west
         .check("west")
