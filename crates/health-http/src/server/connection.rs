@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::io;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
@@ -50,8 +51,8 @@ pub(crate) struct ServerCounts {
 pub(crate) struct Shared {
     pub(crate) limits: Limits,
     counts: Mutex<ServerCounts>,
-    /// Each open connection holds a clone, until its task ends.
-    open: Arc<()>,
+    /// The number of open connections. Each holds an [`OpenGuard`].
+    open: AtomicUsize,
     is_closing: watch::Sender<bool>,
 }
 
@@ -60,7 +61,7 @@ impl Shared {
         Arc::new(Self {
             limits,
             counts: Mutex::default(),
-            open: Arc::default(),
+            open: AtomicUsize::new(0),
             is_closing: watch::Sender::new(false),
         })
     }
@@ -74,7 +75,7 @@ impl Shared {
     }
 
     pub(crate) fn open_connections(&self) -> usize {
-        Arc::strong_count(&self.open) - 1
+        self.open.load(Ordering::Relaxed)
     }
 
     /// From now on each response ends its connection.
@@ -163,26 +164,31 @@ impl Connection {
     ) where
         S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible>,
     {
-        let _open = Arc::clone(&self.shared.open);
+        let _open = OpenGuard::new(&self.shared.open);
         let connection = &*self;
-        let respond = |request| {
+        let tracked = service_fn(|request| {
             connection.enter(ConnectionPhase::Service);
-            let response = service.call(request);
-            async move {
-                let Ok(mut response) = response.await;
-                let now = connection.enter(ConnectionPhase::Response);
-                if connection.is_ending(now) {
-                    let close = HeaderValue::from_static("close");
-                    response.headers_mut().insert(CONNECTION, close);
-                }
-                response.body_mut().end_when(|| connection.end());
-                Ok::<_, Infallible>(response)
-            }
-        };
+            connection.prepare_response(service.call(request))
+        });
         let io = TokioIo::new(TrackedSocket { socket, connection });
-        if let Err(error) = http.serve_connection(io, service_fn(respond)).await {
+        if let Err(error) = http.serve_connection(io, tracked).await {
             tracing::trace!(%error, "connection ended");
         }
+    }
+
+    /// Waits for the service's response. Adds `Connection: close` to the last one, and limits a streaming body.
+    async fn prepare_response(
+        &self,
+        response: impl Future<Output = Result<Response<Body>, Infallible>>,
+    ) -> Result<Response<Body>, Infallible> {
+        let Ok(mut response) = response.await;
+        let now = self.enter(ConnectionPhase::Response);
+        if self.is_ending(now) {
+            let close = HeaderValue::from_static("close");
+            response.headers_mut().insert(CONNECTION, close);
+        }
+        response.body_mut().end_when(|| self.end());
+        Ok(response)
     }
 
     /// Completes when a streaming response must end: at closing, or at the maximum age.
@@ -198,6 +204,22 @@ impl Connection {
     }
 }
 
+/// Counts a connection as open until its task ends, even if the task panics or is aborted.
+struct OpenGuard<'a>(&'a AtomicUsize);
+
+impl<'a> OpenGuard<'a> {
+    fn new(open: &'a AtomicUsize) -> Self {
+        open.fetch_add(1, Ordering::Relaxed);
+        Self(open)
+    }
+}
+
+impl Drop for OpenGuard<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 fn timeout(
     limits: &Limits,
     phase: ConnectionPhase,
@@ -206,21 +228,22 @@ fn timeout(
     closing: Option<Instant>,
     now: Instant,
 ) -> Option<Timeout> {
-    let lasted = |since| now.saturating_duration_since(since);
-    let age = lasted(opened);
+    let in_phase = now.saturating_duration_since(since);
+    let age = now.saturating_duration_since(opened);
     let is_silent = matches!(phase, ConnectionPhase::New | ConnectionPhase::Idle);
     match phase {
-        ConnectionPhase::New | ConnectionPhase::Head if lasted(since) >= limits.header_timeout => {
+        ConnectionPhase::New | ConnectionPhase::Head if in_phase >= limits.header_timeout => {
             Some(Timeout::Header)
         }
-        ConnectionPhase::Idle if lasted(since) >= limits.idle_timeout => Some(Timeout::Idle),
-        ConnectionPhase::Blocked if lasted(since) >= limits.write_timeout => Some(Timeout::Write),
+        ConnectionPhase::Idle if in_phase >= limits.idle_timeout => Some(Timeout::Idle),
+        ConnectionPhase::Blocked if in_phase >= limits.write_timeout => Some(Timeout::Write),
         _ if is_silent && age >= limits.max_age => Some(Timeout::Age),
         // The last response gets some time.
         _ if age >= limits.max_age.saturating_add(limits.write_timeout) => Some(Timeout::Age),
-        _ if is_silent => closing
-            .filter(|closing| lasted(since.max(*closing)) >= limits.close_timeout)
-            .map(|_| Timeout::Close),
+        _ if is_silent => {
+            let silence = now.saturating_duration_since(since.max(closing?));
+            (silence >= limits.close_timeout).then_some(Timeout::Close)
+        }
         _ => None,
     }
 }
