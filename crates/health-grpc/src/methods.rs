@@ -30,10 +30,11 @@ fn status(health: &Health, service: &str) -> ServingStatus {
     }
     let probe = PROBES
         .iter()
-        .find_map(|(name, probe)| (*name == service).then_some(*probe));
+        .find(|(name, _)| *name == service)
+        .map(|(_, probe)| *probe);
     let verdict = health
         .group_verdict(service)
-        .or_else(|| Some(health.verdict(probe?)));
+        .or_else(|| probe.map(|probe| health.verdict(probe)));
     // Clients route calls by the status of their service, so a group stands for readiness too.
     let in_maintenance =
         readiness.status == NodeStatus::Maintenance && matches!(probe, None | Some(Probe::Ready));

@@ -61,28 +61,33 @@ impl Service<http::Request<Body>> for HealthService {
         let health = self.health.clone();
         Box::pin(async move {
             Ok(match request.uri().path() {
-                "/grpc.health.v1.Health/Check" => {
-                    let check = |request: Request<HealthCheckRequest>| {
-                        ready(check(&health, &request.get_ref().service).map(Response::new))
-                    };
-                    grpc().unary(service_fn(check), request).await
-                }
-                "/grpc.health.v1.Health/List" => {
-                    let list =
-                        |_: Request<HealthListRequest>| ready(Ok(Response::new(list(&health))));
-                    grpc().unary(service_fn(list), request).await
-                }
-                "/grpc.health.v1.Health/Watch" => {
-                    let watch = |request: Request<HealthCheckRequest>| {
-                        let service = request.into_inner().service;
-                        ready(watch(health.clone(), service).map(Response::new))
-                    };
-                    grpc().server_streaming(service_fn(watch), request).await
-                }
+                "/grpc.health.v1.Health/Check" => serve_check(&health, request).await,
+                "/grpc.health.v1.Health/List" => serve_list(&health, request).await,
+                "/grpc.health.v1.Health/Watch" => serve_watch(&health, request).await,
                 _ => Status::unimplemented("the health service has no such method").into_http(),
             })
         })
     }
+}
+
+async fn serve_check(health: &Health, request: http::Request<Body>) -> http::Response<Body> {
+    let method = service_fn(|request: Request<HealthCheckRequest>| {
+        ready(check(health, &request.get_ref().service).map(Response::new))
+    });
+    grpc().unary(method, request).await
+}
+
+async fn serve_list(health: &Health, request: http::Request<Body>) -> http::Response<Body> {
+    let method = service_fn(|_: Request<HealthListRequest>| ready(Ok(Response::new(list(health)))));
+    grpc().unary(method, request).await
+}
+
+async fn serve_watch(health: &Health, request: http::Request<Body>) -> http::Response<Body> {
+    let method = service_fn(|request: Request<HealthCheckRequest>| {
+        let service = request.into_inner().service;
+        ready(watch(health.clone(), service).map(Response::new))
+    });
+    grpc().server_streaming(method, request).await
 }
 
 fn grpc<Encoded, Decoded>() -> Grpc<ProstCodec<Encoded, Decoded>>

@@ -164,11 +164,16 @@ impl SilenceTimer {
     /// A timer for a response of this type; `None` unless it is an event stream.
     pub(crate) fn new(health: Health, content_type: &[u8]) -> Option<Self> {
         let essence = content_type.split(|byte| *byte == b';').next()?;
-        let expiry = None;
-        essence
+        if !essence
             .trim_ascii()
             .eq_ignore_ascii_case(b"text/event-stream")
-            .then_some(Self { health, expiry })
+        {
+            return None;
+        }
+        Some(Self {
+            health,
+            expiry: None,
+        })
     }
 
     /// Passes on `next`, the result of polling the stream, or ends the stream. `data` returns the bytes of an item.

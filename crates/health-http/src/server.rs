@@ -83,26 +83,36 @@ where
     /// Serves on a dedicated thread and runtime, which a stalled application cannot stop.
     pub(crate) fn serve_on_own_thread(self) -> io::Result<ServerHandle> {
         let (sender, started) = mpsc::sync_channel(1);
-        let run = move || {
-            let mut runtime = runtime::Builder::new_current_thread();
-            let runtime = runtime.enable_io().enable_time().build();
-            let started = runtime.and_then(|runtime| {
-                let context = runtime.enter();
-                let (server, handle) = self.start()?;
-                drop(context);
-                Ok((runtime, server, handle))
-            });
-            match started {
-                Err(error) => drop(sender.send(Err(error))),
-                Ok((runtime, server, handle)) => {
-                    drop(sender.send(Ok(handle)));
-                    runtime.block_on(server);
-                }
+        spawn_thread("health-http", move || match self.start_on_new_runtime() {
+            Ok((runtime, server, handle)) => {
+                let _ = sender.send(Ok(handle));
+                runtime.block_on(server);
             }
-        };
-        spawn_thread("health-http", run)?;
-        let gone = |_| io::Error::other("the server's thread panicked");
-        started.recv().map_err(gone)?
+            Err(error) => {
+                let _ = sender.send(Err(error));
+            }
+        })?;
+        started
+            .recv()
+            .map_err(|_| io::Error::other("the server's thread panicked"))?
+    }
+
+    /// Like [`start`](Self::start), on a new single-threaded runtime.
+    fn start_on_new_runtime(
+        self,
+    ) -> io::Result<(
+        runtime::Runtime,
+        impl Future<Output = ()> + use<S>,
+        ServerHandle,
+    )> {
+        let runtime = runtime::Builder::new_current_thread()
+            .enable_io()
+            .enable_time()
+            .build()?;
+        let context = runtime.enter();
+        let (server, handle) = self.start()?;
+        drop(context);
+        Ok((runtime, server, handle))
     }
 
     /// Hands the listener to the current runtime. The server runs while the future is polled.

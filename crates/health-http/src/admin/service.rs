@@ -106,10 +106,10 @@ impl AdminService {
     }
 
     fn route(&self, request: &Request<Incoming>) -> Result<Command, String> {
-        let name = request.uri().path().strip_prefix("/commands/");
-        let name = name
-            .filter(|_| request.method() == Method::POST)
-            .ok_or("expected POST /commands/NAME")?;
+        let name = match request.uri().path().strip_prefix("/commands/") {
+            Some(name) if request.method() == Method::POST => name,
+            _ => return Err("expected POST /commands/NAME".into()),
+        };
         match extension_command(&self.health, name) {
             Some(command) => Ok(command),
             None if name == MaintenanceRequest::COMMAND => {
@@ -192,12 +192,11 @@ async fn run_audited(
 async fn with_timeout<T>(
     work: impl Future<Output = Result<T, CommandError>>,
 ) -> Result<T, CommandError> {
-    let cancelled = |_| {
+    timeout(COMMAND_TIMEOUT, work).await.map_err(|_| {
         CommandError::new(format!(
             "the command timed out after {COMMAND_TIMEOUT:?}; it may have taken effect"
         ))
-    };
-    timeout(COMMAND_TIMEOUT, work).await.map_err(cancelled)?
+    })?
 }
 
 /// `title`, followed by the fields of `object` as `name=value`.
@@ -219,20 +218,29 @@ fn describe(title: &str, object: &Value) -> String {
 
 /// The command `maintenance`, unless a cluster provides it.
 fn local_maintenance(health: Health) -> Command {
-    let run = move |_, request: MaintenanceRequest| {
-        ready(if !request.is_for(&health.report().node_id) {
-            Err(CommandError::new(
-                "this node cannot reach other members; leave out --member",
-            ))
-        } else if request.on && !request.force && extension_state(&health).in_cluster {
-            Err(CommandError::new(
-                "cannot check for other ready members; enable the feature `admin` of health-cluster, or use --force",
-            ))
-        } else {
-            request.apply(&health)
-        })
-    };
-    Command::new(MaintenanceRequest::COMMAND, Role::Operator, run)
+    Command::new(
+        MaintenanceRequest::COMMAND,
+        Role::Operator,
+        move |_, request: MaintenanceRequest| ready(set_local_maintenance(&health, &request)),
+    )
+}
+
+/// Begins or ends the maintenance of this node, unless the request needs the cluster.
+fn set_local_maintenance(
+    health: &Health,
+    request: &MaintenanceRequest,
+) -> Result<Value, CommandError> {
+    if !request.is_for(&health.report().node_id) {
+        return Err(CommandError::new(
+            "this node cannot reach other members; leave out --member",
+        ));
+    }
+    if request.on && !request.force && extension_state(health).in_cluster {
+        return Err(CommandError::new(
+            "cannot check for other ready members; enable the feature `admin` of health-cluster, or use --force",
+        ));
+    }
+    request.apply(health)
 }
 
 #[cfg(test)]

@@ -132,18 +132,21 @@ struct KeyMetricsJson {
 
 /// `/health/summary`: the node in a few figures.
 pub(crate) fn summary(report: &Report) -> Vec<u8> {
-    let enabled = || report.checks.iter().filter(|check| check.is_enabled());
-    let counted = || enabled().filter(|check| check.is_counted());
-    let count = |statuses: &[CheckStatus]| {
-        let matching = counted().filter(|check| statuses.contains(&check.status()));
-        matching.count()
-    };
-    let healthy = count(&[CheckStatus::Healthy]);
-    let degraded = count(&[CheckStatus::Degraded]);
-    let unknown = count(&[CheckStatus::Unknown, CheckStatus::Starting]);
-    let unhealthy = counted().count() - healthy - degraded - unknown;
-    let slowest = enabled().filter_map(|check| check.latency()).max();
-    let last_check = enabled().map(|check| check.at()).min().flatten();
+    let enabled = report.checks.iter().filter(|check| check.is_enabled());
+    let mut healthy = 0;
+    let mut degraded = 0;
+    let mut unknown = 0;
+    let mut unhealthy = 0;
+    for check in enabled.clone().filter(|check| check.is_counted()) {
+        match check.status() {
+            CheckStatus::Healthy => healthy += 1,
+            CheckStatus::Degraded => degraded += 1,
+            CheckStatus::Unknown | CheckStatus::Starting => unknown += 1,
+            _ => unhealthy += 1,
+        }
+    }
+    let slowest = enabled.clone().filter_map(|check| check.latency()).max();
+    let last_check = enabled.clone().map(|check| check.at()).min().flatten();
     json(&SummaryJson {
         status: report.status,
         readiness_override: report.readiness_override.as_ref(),
@@ -155,7 +158,7 @@ pub(crate) fn summary(report: &Report) -> Vec<u8> {
         check_scores: check_map(&report.checks, CheckState::score),
         key_metrics: KeyMetricsJson {
             degraded_checks: degraded,
-            disabled_checks: report.checks.len() - enabled().count(),
+            disabled_checks: report.checks.len() - enabled.count(),
             healthy_checks: healthy,
             runs_total: report.checks.iter().map(|check| check.runs()).sum(),
             slowest_check_ms: slowest.unwrap_or_default().as_millis(),
@@ -199,7 +202,6 @@ struct RunJson<'a> {
 
 /// `/health/history/NAME`: the past runs of a check, oldest first.
 pub(crate) fn history(check: &CheckState, history: &History) -> Vec<u8> {
-    let quantile = |q| history.latency_quantile(q).map(nanos);
     let runs = history.entries.iter().map(|entry| RunJson {
         timestamp: Timestamp(entry.at),
         latency: nanos(entry.latency),
@@ -216,10 +218,10 @@ pub(crate) fn history(check: &CheckState, history: &History) -> Vec<u8> {
         consecutive_failures: check.consecutive_failures(),
         last_success: check.last_success().map(Timestamp),
         latency: LatencyJson {
-            p50: quantile(0.5),
-            p90: quantile(0.9),
-            p99: quantile(0.99),
-            max: quantile(1.0),
+            p50: history.latency_quantile(0.5).map(nanos),
+            p90: history.latency_quantile(0.9).map(nanos),
+            p99: history.latency_quantile(0.99).map(nanos),
+            max: history.latency_quantile(1.0).map(nanos),
         },
         entries: runs.collect(),
     })

@@ -18,11 +18,12 @@ pub(crate) fn preferred(headers: &HeaderMap, default: Format) -> Format {
     if headers.get(ACCEPT).is_none_or(|accept| accept == "*/*") {
         return default;
     }
-    let values = || headers.get_all(ACCEPT).iter();
-    if values().map(HeaderValue::len).sum::<usize>() > MAX_ACCEPT {
+    let values = headers.get_all(ACCEPT);
+    if values.iter().map(HeaderValue::len).sum::<usize>() > MAX_ACCEPT {
         return default;
     }
-    let ranges: Vec<MediaRange<'_>> = values()
+    let ranges: Vec<MediaRange<'_>> = values
+        .iter()
         .filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(','))
         .filter_map(MediaRange::parse)
@@ -34,25 +35,40 @@ pub(crate) fn preferred(headers: &HeaderMap, default: Format) -> Format {
     };
     let formats = Format::ALL.iter().copied();
     let formats = formats.map(|format| (format, format.content_type()));
-    let mut best = (0.0, Reverse(usize::MAX), default);
+    let mut best_format = default;
+    let mut best_preference = None;
     for (format, content_type) in [(default, default_type)].into_iter().chain(formats) {
-        let matches = ranges.iter().enumerate().filter_map(|(position, range)| {
-            Some((
-                range.specificity(content_type)?,
-                Reverse(position),
-                range.quality,
-            ))
-        });
-        let most_specific =
-            matches.max_by_key(|(specificity, position, _)| (*specificity, *position));
-        if let Some((_, position, quality)) = most_specific
-            && quality > 0.0
-            && (quality, position) > (best.0, best.1)
-        {
-            best = (quality, position, format);
+        let preference = Preference::of(content_type, &ranges);
+        if preference > best_preference {
+            best_format = format;
+            best_preference = preference;
         }
     }
-    best.2
+    best_format
+}
+
+/// How much the client wants a content type. The higher quality is greater, and then the earlier position.
+#[derive(PartialEq, PartialOrd)]
+struct Preference {
+    quality: f64,
+    position: Reverse<usize>,
+}
+
+impl Preference {
+    /// The preference from the most specific range that matches; `None` if the content type is not acceptable.
+    fn of(content_type: &str, ranges: &[MediaRange<'_>]) -> Option<Self> {
+        let (position, range) = ranges
+            .iter()
+            .enumerate()
+            .filter(|(_, range)| range.specificity(content_type).is_some())
+            .max_by_key(|(position, range)| {
+                (range.specificity(content_type), Reverse(*position))
+            })?;
+        (range.quality > 0.0).then_some(Self {
+            quality: range.quality,
+            position: Reverse(position),
+        })
+    }
 }
 
 /// One range of an `Accept`, such as `text/*;q=0.5`.
@@ -96,9 +112,11 @@ impl<'a> MediaRange<'a> {
 
 /// A number from 0 to 1, without sign or exponent.
 fn parse_quality(text: &str) -> Option<f64> {
-    let is_plain = |byte: u8| byte.is_ascii_digit() || byte == b'.';
+    let is_plain = text
+        .bytes()
+        .all(|byte| byte.is_ascii_digit() || byte == b'.');
     let quality: f64 = text.parse().ok()?;
-    (text.bytes().all(is_plain) && quality <= 1.0).then_some(quality)
+    (is_plain && quality <= 1.0).then_some(quality)
 }
 
 #[cfg(test)]

@@ -17,18 +17,20 @@ pub(crate) enum HostError {
 /// HTTP/1.0 does not need the header, and HAProxy's plain checks do not send it. HTTP/2 has
 /// `:authority` instead. The value may be empty.
 pub(crate) fn check_host(version: Version, headers: &HeaderMap) -> Result<(), HostError> {
-    let is_allowed = |byte: &u8| {
-        matches!(byte, b'!' | b'$'..=b'+' | b'-' | b'.' | b'0'..=b'9' | b':' | b';' | b'=')
-            || matches!(byte, b'A'..=b'Z' | b'[' | b']' | b'_' | b'a'..=b'z' | b'~')
-    };
     let mut hosts = headers.get_all(HOST).iter();
     match (hosts.next(), hosts.next()) {
         (None, _) if version != Version::HTTP_11 => Ok(()),
         (None, _) => Err(HostError::Missing),
         (Some(_), Some(_)) => Err(HostError::Repeated),
-        (Some(host), None) if host.as_bytes().iter().all(is_allowed) => Ok(()),
+        (Some(host), None) if host.as_bytes().iter().copied().all(is_host_byte) => Ok(()),
         (Some(_), None) => Err(HostError::Malformed),
     }
+}
+
+/// Whether `byte` is allowed in a host or port.
+fn is_host_byte(byte: u8) -> bool {
+    matches!(byte, b'!' | b'$'..=b'+' | b'-' | b'.' | b'0'..=b'9' | b':' | b';' | b'=')
+        || matches!(byte, b'A'..=b'Z' | b'[' | b']' | b'_' | b'a'..=b'z' | b'~')
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::fmt;
+use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -76,26 +77,29 @@ impl FromStr for Address {
     type Err = BindError;
 
     fn from_str(text: &str) -> Result<Self, BindError> {
-        let invalid = || BindError::Invalid {
-            address: text.to_owned(),
-        };
         match text.strip_prefix("unix:") {
-            Some("") => return Err(invalid()),
+            Some("") => {}
             Some(path) => return Ok(Self::Unix(path.into())),
-            None => {}
-        }
-        if let Ok(address) = text.parse() {
-            return Ok(Self::Tcp(address));
-        }
-        match text.rsplit_once(':') {
-            Some((host, port))
-                if !host.is_empty() && !host.contains(':') && port.parse::<u16>().is_ok() =>
-            {
-                Ok(Self::Named(text.to_owned()))
+            None => {
+                if let Ok(address) = text.parse() {
+                    return Ok(Self::Tcp(address));
+                }
+                if is_host_and_port(text) {
+                    return Ok(Self::Named(text.to_owned()));
+                }
             }
-            _ => Err(invalid()),
         }
+        Err(BindError::Invalid {
+            address: text.to_owned(),
+        })
     }
+}
+
+fn is_host_and_port(text: &str) -> bool {
+    let Some((host, port)) = text.rsplit_once(':') else {
+        return false;
+    };
+    !host.is_empty() && !host.contains(':') && port.parse::<u16>().is_ok()
 }
 
 impl fmt::Display for Address {
@@ -121,15 +125,19 @@ pub(crate) fn resolve(name: &str) -> Result<Vec<SocketAddr>, BindError> {
             (Ipv6Addr::LOCALHOST, port).into(),
         ]);
     }
-    let unresolved = |source| BindError::Unresolved {
+    look_up(name).map_err(|source| BindError::Unresolved {
         address: name.to_owned(),
         source,
-    };
-    let mut addresses: Vec<_> = name.to_socket_addrs().map_err(unresolved)?.collect();
+    })
+}
+
+/// Queries the system's resolver. A name without addresses is an error.
+fn look_up(name: &str) -> io::Result<Vec<SocketAddr>> {
+    let mut addresses: Vec<_> = name.to_socket_addrs()?.collect();
     let mut seen = HashSet::new();
     addresses.retain(|address| seen.insert(*address));
     if addresses.is_empty() {
-        return Err(unresolved(std::io::ErrorKind::NotFound.into()));
+        return Err(io::ErrorKind::NotFound.into());
     }
     Ok(addresses)
 }

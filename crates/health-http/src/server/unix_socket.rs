@@ -35,27 +35,27 @@ fn file_id(path: &Path) -> io::Result<(u64, u64)> {
 pub(crate) fn bind(path: &Path) -> Result<(UnixListener, SocketFile), BindError> {
     let address = Address::Unix(path.into());
     remove_stale(path, &address)?;
-    let listen = || {
-        let socket = socket2::Socket::new(Domain::UNIX, Type::STREAM, None)?;
-        socket.set_send_buffer_size(SEND_BUFFER)?;
-        socket.bind(&SockAddr::unix(path)?)?;
-        let file = SocketFile {
-            path: std::path::absolute(path)?,
-            file_id: file_id(path)?,
-        };
-        socket.listen(i32::from(BACKLOG))?;
-        socket.set_nonblocking(true)?;
-        Ok((socket.into(), file))
+    listen(path).map_err(|error| BindError::from_io(&address, error))
+}
+
+fn listen(path: &Path) -> io::Result<(UnixListener, SocketFile)> {
+    let socket = socket2::Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.set_send_buffer_size(SEND_BUFFER)?;
+    socket.bind(&SockAddr::unix(path)?)?;
+    let file = SocketFile {
+        path: std::path::absolute(path)?,
+        file_id: file_id(path)?,
     };
-    listen().map_err(|error| BindError::from_io(&address, error))
+    socket.listen(i32::from(BACKLOG))?;
+    socket.set_nonblocking(true)?;
+    Ok((socket.into(), file))
 }
 
 /// Removes the file of a socket whose process has ended.
 fn remove_stale(path: &Path, address: &Address) -> Result<(), BindError> {
-    let failed = |error| BindError::from_io(address, error);
     match std::fs::symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(failed(error)),
+        Err(error) => return Err(BindError::from_io(address, error)),
         Ok(file) if !file.file_type().is_socket() => {
             return Err(BindError::NotASocket {
                 address: address.to_string(),
@@ -65,10 +65,12 @@ fn remove_stale(path: &Path, address: &Address) -> Result<(), BindError> {
     }
     match UnixStream::connect(path) {
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
-            std::fs::remove_file(path).map_err(failed)
+            std::fs::remove_file(path).map_err(|error| BindError::from_io(address, error))
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(failed(error)),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            Err(BindError::from_io(address, error))
+        }
         // Another process listens there, perhaps with a full queue.
         Ok(_) | Err(_) => Err(BindError::InUse {
             address: address.to_string(),
