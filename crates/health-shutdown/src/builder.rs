@@ -261,7 +261,7 @@ impl ShutdownBuilder {
             plan: Mutex::default(),
             triggered: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
-            begun: SetOnce::new(),
+            progress: SetOnce::new(),
             announced: watch::Sender::new(false),
             startup: Mutex::default(),
             intake_closed: CancellationToken::new(),
@@ -276,10 +276,10 @@ impl ShutdownBuilder {
             #[cfg(all(feature = "systemd", unix))]
             systemd: systemd.map_err(Error::Systemd)?.flatten(),
         });
-        let handle = || Arc::downgrade(&inner);
+        let handle = Arc::downgrade(&inner);
         inner
             .health
-            .attach(extension::NAME, ShutdownExtension(handle()))
+            .attach(extension::NAME, ShutdownExtension(handle.clone()))
             .map_err(|_| Error::AlreadyInstalled)?;
         if let Some(signals) = self.signals
             && let Err(error) = signals::listen(signals, &inner)
@@ -291,7 +291,7 @@ impl ShutdownBuilder {
             panics::install_hook(&inner);
         }
         if let Some(policy) = self.policy {
-            inner.health.spawn(critical::watch(handle(), policy));
+            inner.health.spawn(critical::watch(handle, policy));
         }
         #[cfg(all(feature = "systemd", unix))]
         inner.spawn_systemd_task();
@@ -319,8 +319,9 @@ impl ShutdownBuilder {
             self.termination_log = path;
         }
         for (phase, deadline) in config.phase_deadlines {
-            self.phase_deadlines
-                .extend(deadline.0.map(|limit| (phase, limit)));
+            if let Some(limit) = deadline.0 {
+                self.phase_deadlines.insert(phase, limit);
+            }
         }
         let config = config.on_critical_failure;
         if config.enabled == Some(false) {

@@ -4,7 +4,7 @@ use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use health_core::extension::{Extension, Metric};
-use health_core::integration::ExtensionState;
+use health_core::integration::{ExtensionState, to_f64};
 use health_core::model::Phase;
 
 use crate::report::ShutdownReport;
@@ -37,14 +37,14 @@ impl Extension for ShutdownExtension {
         let Some(shutdown) = self.0.upgrade() else {
             return Vec::new();
         };
-        let progress = self
-            .report()
-            .map(|report| (report.phase, report.elapsed, report.steps_left()));
-        let (phase, elapsed, steps_left) = progress.unwrap_or_default();
+        let report = shutdown.report();
+        let report = report.as_ref();
+        let phase = report.and_then(|report| report.phase);
+        let elapsed = report.map(|report| report.elapsed).unwrap_or_default();
+        let steps_left = report.map_or(0, ShutdownReport::steps_left);
         let phases = Phase::ALL
             .iter()
             .map(|&each| ([each.as_str()], f64::from(phase == Some(each))));
-        let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed) as f64;
         vec![
             Metric::gauge("health_shutdown_phase", "The phase of the shutdown.")
                 .series(["phase"], phases),
@@ -72,4 +72,8 @@ impl Extension for ShutdownExtension {
             .value(count(&shutdown.critical.vetoes)),
         ]
     }
+}
+
+fn count(counter: &AtomicU64) -> f64 {
+    to_f64(counter.load(Ordering::Relaxed))
 }

@@ -48,19 +48,23 @@ impl BackgroundLog {
 /// Starts the thread, which ends when the log is dropped.
 fn start(dropped: Arc<AtomicU64>) -> Option<SyncSender<Line>> {
     let (sender, lines) = mpsc::sync_channel::<Line>(CAPACITY);
-    let write = move || {
+    spawn_thread("shutdown-log", move || {
         for (subscriber, line) in lines {
-            let write = || {
-                let lines = dropped.swap(0, Ordering::Relaxed);
-                if lines > 0 {
-                    tracing::warn!(lines, "log lines were dropped because the log was blocked");
-                }
-                line();
-            };
             // A subscriber that panics loses one line, not all later ones, and does not trigger `on_panic`.
-            catch_panic(|| async { dispatcher::with_default(&subscriber, write) }).now_or_never();
+            catch_panic(|| async { write_line(&subscriber, line, &dropped) }).now_or_never();
         }
-    };
-    spawn_thread("shutdown-log", write).ok()?;
+    })
+    .ok()?;
     Some(sender)
+}
+
+/// Writes a line to `subscriber`, after the number of lines that were dropped since the previous one.
+fn write_line(subscriber: &Dispatch, line: impl FnOnce(), dropped: &AtomicU64) {
+    dispatcher::with_default(subscriber, || {
+        let lines = dropped.swap(0, Ordering::Relaxed);
+        if lines > 0 {
+            tracing::warn!(lines, "log lines were dropped because the log was blocked");
+        }
+        line();
+    });
 }

@@ -1,7 +1,33 @@
 //! The order of the steps, and how long each may take.
+//!
+//! Steps run by phase, then by priority; steps that agree in both run concurrently.
+//!
+//! # The time for later steps
+//!
+//! All steps share one deadline. A request that never ends must not take the time of the steps that flush and close,
+//! so early phases end before the deadline. Their unit is the *reserve*, a fifth of the deadline. If `Shutdown::run`
+//! is called late, the reserve is at most half of the time that is left then.
+//!
+//! | the steps of | leave unused | with a deadline of 25 s, they end by |
+//! |---|---|---|
+//! | `Announce`, `DrainDelay`, `StopIntake` | the reserve, and half as much again for the requests | 17.5 s |
+//! | `DrainInFlight` | the reserve | 20 s |
+//! | `StopServices` | the reserve, but at most a third of what is left | 20 s, or up to 23.3 s after a long drain |
+//! | later phases | nothing | 25 s |
+//!
+//! If no further step is waiting, steps may use the whole deadline. A phase's own deadline only shortens these times.
+//!
+//! # The limits of one step
+//!
+//! A step is cancelled at its own deadline. Without one, it gets the rest of its phase's deadline. Without either, it
+//! gets 5 s, a worker's timeout if that is longer, or in `DrainInFlight` all the available time.
+//!
+//! A step that keeps running is aborted after a grace period of 500 ms, or a tenth of the available time if that is
+//! less. The grace period must fit into the available time too, so the step is cancelled earlier if necessary. A step
+//! for which no time is left is skipped.
 
 use std::collections::{BTreeMap, HashSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use health_core::model::Phase;
 
@@ -51,7 +77,8 @@ impl Plan {
     pub(crate) fn next_steps(&mut self, phase: Phase) -> Option<Vec<(StepId, Step)>> {
         self.phase = Some(phase);
         let next = self.steps.first_entry()?;
-        (next.key().0 <= phase).then(|| next.remove())
+        let (next_phase, _priority) = *next.key();
+        (next_phase <= phase).then(|| next.remove())
     }
 
     /// Whether all steps have been taken.
@@ -63,6 +90,36 @@ impl Plan {
 /// The time that the drain leaves to later steps.
 pub(crate) fn reserve(deadline: Duration) -> Duration {
     deadline / 5
+}
+
+/// The [`reserve`] of a shutdown whose phases start only when `elapsed` of its deadline has passed.
+pub(crate) fn reserve_after(deadline: Duration, elapsed: Duration) -> Duration {
+    let left = deadline.saturating_sub(elapsed);
+    reserve(deadline).min(left / 2)
+}
+
+/// The deadlines that apply to the steps of a phase that has started.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PhaseDeadlines {
+    pub(crate) phase: Phase,
+    /// See [`reserve`].
+    pub(crate) reserve: Duration,
+    /// The deadline of the whole shutdown.
+    pub(crate) overall: Instant,
+    /// The deadline of the phase, if it has one.
+    pub(crate) own: Option<Instant>,
+}
+
+impl PhaseDeadlines {
+    pub(crate) fn time_left(self, now: Instant, has_later_steps: bool) -> TimeLeft {
+        TimeLeft {
+            phase: self.phase,
+            reserve: self.reserve,
+            overall: self.overall.saturating_duration_since(now),
+            in_phase: self.own.map(|own| own.saturating_duration_since(now)),
+            has_later_steps,
+        }
+    }
 }
 
 /// The time that is available to steps that start now.
@@ -90,32 +147,38 @@ pub(crate) struct StepLimits {
 impl TimeLeft {
     /// What is left of the whole shutdown, without the time that later steps keep.
     pub(crate) fn usable(self) -> Duration {
-        let reserve = match self.phase {
-            _ if !self.has_later_steps => Duration::ZERO,
-            // The servers need time too.
+        self.overall.saturating_sub(self.kept_for_later_steps())
+    }
+
+    /// See the table at the top of this file.
+    fn kept_for_later_steps(self) -> Duration {
+        if !self.has_later_steps {
+            return Duration::ZERO;
+        }
+        match self.phase {
+            // The requests in flight need time too.
             Phase::Announce | Phase::DrainDelay | Phase::StopIntake => self.reserve * 3 / 2,
             Phase::DrainInFlight => self.reserve,
             // After a long drain, the workers share the reserve with the steps that flush their work.
             Phase::StopServices => self.reserve.min(self.overall / 3),
             _ => Duration::ZERO,
-        };
-        self.overall.saturating_sub(reserve)
+        }
     }
 
     /// The limits of a step with the deadline `own`. A step that `drains` work may wait that long for it.
     pub(crate) fn limits(self, own: Option<Duration>, drains: Option<Duration>) -> StepLimits {
-        let overall = self.usable();
-        let left = self.in_phase.map_or(overall, |left| left.min(overall));
+        let usable = self.usable();
+        let available = self.in_phase.map_or(usable, |left| left.min(usable));
         // A short phase has a short grace period, so that most of its time is left for its steps.
-        let grace_period = GRACE_PERIOD.min(left / 10);
+        let grace_period = GRACE_PERIOD.min(available / 10);
         let default = DEFAULT_STEP_DEADLINE.max(drains.unwrap_or_default());
         let wanted = own.or(self.in_phase).unwrap_or(default);
-        let cancel = wanted.min(left.saturating_sub(grace_period));
+        let cancel = wanted.min(available.saturating_sub(grace_period));
         let abort = cancel + grace_period;
         StepLimits {
             cancel,
             abort,
-            is_overall: abort == overall,
+            is_overall: abort == usable,
         }
     }
 }

@@ -5,9 +5,10 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use health_core::integration::{Redaction, lock};
+use tokio::task;
 
 use crate::clock;
-use crate::report::{Reason, ShutdownReport, StepReport};
+use crate::report::{Cause, Reason, ShutdownReport, StepReport};
 
 /// The number of a step, in the order in which the steps were added.
 pub(crate) type StepId = usize;
@@ -16,6 +17,8 @@ pub(crate) type StepId = usize;
 pub(crate) struct ShutdownProgress {
     pub(crate) began: Instant,
     pub(crate) reason: Reason,
+    /// See [`Cause::failed_task`].
+    pub(crate) failed_task: Option<task::Id>,
     pub(crate) drain_delay: Duration,
     report: Mutex<ShutdownReport>,
     redaction: Redaction,
@@ -23,18 +26,20 @@ pub(crate) struct ShutdownProgress {
 
 impl ShutdownProgress {
     pub(crate) fn new(
-        reason: Reason,
+        cause: Cause,
         drain_delay: Duration,
         steps: Vec<StepReport>,
         redaction: Redaction,
     ) -> Self {
         Self {
             began: clock::instant(),
-            reason: reason.clone(),
+            reason: cause.reason.clone(),
+            failed_task: cause.failed_task,
             drain_delay,
             report: Mutex::new(ShutdownReport {
                 steps,
-                ..ShutdownReport::new(reason, clock::wall())
+                failed_task: cause.failed_task,
+                ..ShutdownReport::new(cause.reason, clock::wall())
             }),
             redaction,
         }
@@ -65,14 +70,11 @@ impl ShutdownProgress {
         change(&mut lock(&self.report), self.elapsed());
     }
 
-    /// Changes the report of a step, and returns the closure's result.
-    pub(crate) fn update_step<T>(
-        &self,
-        step: StepId,
-        change: impl FnOnce(&mut StepReport, Duration) -> T,
-    ) -> Option<T> {
+    /// Changes the report of a step. The closure also gets the time since the beginning.
+    pub(crate) fn update_step(&self, step: StepId, change: impl FnOnce(&mut StepReport, Duration)) {
         let elapsed = self.elapsed();
-        let mut report = lock(&self.report);
-        Some(change(report.steps.get_mut(step)?, elapsed))
+        if let Some(step) = lock(&self.report).steps.get_mut(step) {
+            change(step, elapsed);
+        }
     }
 }

@@ -8,7 +8,7 @@ use health_core::Health;
 use health_core::integration::json::Timestamp;
 use health_core::model::Phase;
 use serde::{Serialize, Serializer};
-use tokio::task::AbortHandle;
+use tokio::task::{self, AbortHandle};
 
 use crate::watchdog::Watchdog;
 
@@ -73,6 +73,23 @@ impl fmt::Display for Reason {
             | Self::Worker(text)
             | Self::Server(text)
             | Self::Startup(text) => f.write_str(text),
+        }
+    }
+}
+
+/// The reason for a shutdown, and the task that it is about.
+#[derive(Clone, Debug)]
+pub(crate) struct Cause {
+    pub(crate) reason: Reason,
+    /// The worker or server whose failure `reason` quotes. Its step will end with the same failure.
+    pub(crate) failed_task: Option<task::Id>,
+}
+
+impl From<Reason> for Cause {
+    fn from(reason: Reason) -> Self {
+        Self {
+            reason,
+            failed_task: None,
         }
     }
 }
@@ -154,6 +171,9 @@ pub struct ShutdownReport {
     pub liveness_failures: Vec<String>,
     /// The steps, in the order in which they run.
     pub steps: Vec<StepReport>,
+    /// See [`Cause::failed_task`].
+    #[serde(skip)]
+    pub(crate) failed_task: Option<task::Id>,
     /// Whether the plan has ended.
     #[serde(skip)]
     pub(crate) finished: bool,
@@ -207,14 +227,17 @@ impl StepReport {
         }
     }
 
-    /// Whether the step only reports the failure of its worker or server, which `reason` has named already.
-    pub(crate) fn repeats(&self, reason: &Reason) -> bool {
-        let (Reason::Worker(text) | Reason::Server(text)) = reason else {
+    /// Whether the step has ended with the failure of `failed_task`, which the reason of the shutdown quotes already.
+    pub(crate) fn repeats_failure_of(&self, failed_task: Option<task::Id>) -> bool {
+        let Some(task) = &self.task else {
             return false;
         };
-        let is_named = self.task.is_some() && text.contains(&format!("`{}`", self.name));
-        let error = self.error.as_ref();
-        is_named && error.is_some_and(|error| text.ends_with(error))
+        let has_failed = matches!(self.result, Some(StepResult::Failed | StepResult::Panicked));
+        has_failed && failed_task == Some(task.id())
+    }
+
+    fn has_succeeded(&self) -> bool {
+        self.result.is_some_and(StepResult::is_success)
     }
 
     fn is_running(&self) -> bool {
@@ -234,6 +257,7 @@ impl ShutdownReport {
             still_running: Vec::new(),
             liveness_failures: Vec::new(),
             steps: Vec::new(),
+            failed_task: None,
             finished: false,
             run_called: false,
             watchdog: None,
@@ -253,17 +277,16 @@ impl ShutdownReport {
 
     /// The report without the steps that explain nothing: those that succeeded, or repeat the reason.
     pub(crate) fn brief(mut self) -> Self {
-        let reason = &self.reason;
-        self.steps.retain(|step| {
-            !step.result.is_some_and(StepResult::is_success) && !step.repeats(reason)
-        });
+        self.steps
+            .retain(|step| !step.has_succeeded() && !step.repeats_failure_of(self.failed_task));
         self
     }
 
-    /// The first step that did not succeed. The step of a worker or server that began the shutdown is no news.
+    /// The first step that did not succeed. A step that only repeats the reason is left out.
     fn first_failed_step(&self) -> Option<(&str, StepResult)> {
-        let steps = self.steps.iter().filter(|step| !step.repeats(&self.reason));
-        steps
+        self.steps
+            .iter()
+            .filter(|step| !step.repeats_failure_of(self.failed_task))
             .filter_map(|step| Some((step.name.as_str(), step.result?)))
             .find(|(_, result)| !result.is_success())
     }
@@ -387,12 +410,11 @@ impl ShutdownReport {
     /// | 70 | a critical failure began the shutdown |
     /// | 0 | otherwise |
     pub fn exit_code(&self) -> u8 {
-        let succeeded = |step: &StepReport| step.result.is_some_and(StepResult::is_success);
         if matches!(self.reason, Reason::Worker(_) | Reason::Startup(_)) {
             EXIT_FAILED
         } else if self.overran {
             EXIT_DEADLINE
-        } else if !self.steps.iter().all(succeeded)
+        } else if !self.steps.iter().all(StepReport::has_succeeded)
             || matches!(self.reason, Reason::Panic(_) | Reason::Server(_))
         {
             EXIT_STEP

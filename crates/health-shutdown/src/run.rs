@@ -16,7 +16,7 @@ use tracing::instrument::WithSubscriber;
 use crate::clock;
 use crate::error::task_result;
 use crate::log::BackgroundLog;
-use crate::plan::{StepLimits, TimeLeft, reserve};
+use crate::plan::{PhaseDeadlines, StepLimits, reserve_after};
 use crate::progress::{ShutdownProgress, StepId};
 use crate::report::{DisplayDuration, Reason, ShutdownReport, StepResult};
 use crate::state::Inner;
@@ -32,14 +32,19 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) async fn run(shutdown: &Arc<Inner>) -> ShutdownReport {
     *lock(&shutdown.runtime) = Handle::try_current().ok();
     start(shutdown);
-    let progress = shutdown.begun.wait().await;
-    let run = || async {
-        run_phases(shutdown, progress).await;
-        stop_node(shutdown, progress).await;
-        shutdown.output.write_report(progress);
-    };
-    shutdown.ended.get_or_init(run).await;
+    let progress = shutdown.progress.wait().await;
+    // One caller does the work. The others wait, and one of them takes over if that caller is cancelled.
+    shutdown
+        .ended
+        .get_or_init(|| shut_down(shutdown, progress))
+        .await;
     shutdown.report_of(progress)
+}
+
+async fn shut_down(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
+    run_phases(shutdown, progress).await;
+    stop_node(shutdown, progress).await;
+    shutdown.output.write_report(progress);
 }
 
 /// Starts the node, and validates the critical policy. By now the program has usually registered its checks.
@@ -80,11 +85,10 @@ async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
     let deadline = progress.began + shutdown.deadline;
     // Readiness may have failed long ago, during a slow initialisation.
     let drain_delay = progress.drain_delay.saturating_sub(progress.elapsed());
-    let available = shutdown.deadline.saturating_sub(progress.elapsed());
-    let reserve = reserve(shutdown.deadline).min(available / 2);
+    let reserve = reserve_after(shutdown.deadline, progress.elapsed());
     for &phase in Phase::ALL {
         let phase_start = clock::instant();
-        if phase_start >= deadline && !shutdown.plan().is_empty() {
+        if phase_start >= deadline && shutdown.has_waiting_steps() {
             break;
         }
         progress.update(|report, _| report.phase = Some(phase));
@@ -92,18 +96,16 @@ async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
             shutdown.close_intake();
         }
         let limit = shutdown.phase_deadlines.get(&phase);
-        let time_left = |now| TimeLeft {
+        let deadlines = PhaseDeadlines {
             phase,
             reserve,
-            overall: deadline.saturating_duration_since(now),
-            in_phase: limit.map(|limit| (phase_start + *limit).saturating_duration_since(now)),
-            has_later_steps: !shutdown.plan().is_empty(),
+            overall: deadline,
+            own: limit.map(|limit| phase_start + *limit),
         };
         let drains = (phase == Phase::DrainInFlight).then_some(Duration::MAX);
-        let next_steps = || shutdown.plan().next_steps(phase);
-        while let Some(steps) = next_steps() {
+        while let Some(steps) = shutdown.next_steps(phase) {
             let now = clock::instant();
-            let left = time_left(now);
+            let left = deadlines.time_left(now, shutdown.has_waiting_steps());
             let running = steps.into_iter().map(|(id, step)| {
                 let limits = left.limits(step.deadline, step.drains.or(drains));
                 run_step(step, id, now, limits, progress, &shutdown.log)
@@ -112,7 +114,8 @@ async fn run_phases(shutdown: &Inner, progress: &Arc<ShutdownProgress>) {
         }
         if phase == Phase::DrainDelay && !drain_delay.is_zero() {
             // Slow steps postpone the end of the delay, but not into the time of later steps.
-            let postponed = phase_start + drain_delay.min(time_left(phase_start).usable());
+            let left = deadlines.time_left(phase_start, shutdown.has_waiting_steps());
+            let postponed = phase_start + drain_delay.min(left.usable());
             sleep_until(postponed.max(progress.began + progress.drain_delay).into()).await;
         }
     }
@@ -193,7 +196,6 @@ async fn run_step(
         }
     }));
 
-    let name = || progress.redact(&step.name);
     let mut ended = timeout_at(deadline.into(), &mut task).await;
     let is_late = ended.is_err();
     if is_late {
@@ -206,29 +208,32 @@ async fn run_step(
         // The task is aborted when its handle is dropped.
         _ => (StepResult::Aborted, None),
     };
+    let name = progress.redact(&step.name);
     let mut error = error.map(|error| progress.redact(&error));
     if result == StepResult::Aborted {
         error = step.abort_hint.map(str::to_owned);
     }
     if result == StepResult::Aborted && limits.is_overall {
-        progress.update(|report, _| report.overrun_by(held_up_by.is_none().then(name)));
+        // The report does not blame a step that an earlier one has held up.
+        let blamed = held_up_by.is_none().then(|| name.clone());
+        progress.update(|report, _| report.overrun_by(blamed));
         error = held_up_by.or(error);
     }
-    let is_known = progress.update_step(id, |report, elapsed| {
+    let mut repeats_reason = false;
+    progress.update_step(id, |report, elapsed| {
         report.elapsed = report
             .started
             .map(|started| elapsed.saturating_sub(started));
         report.result = Some(result);
         report.error.clone_from(&error);
-        report.repeats(&progress.reason)
+        repeats_reason = report.repeats_failure_of(progress.failed_task);
     });
-    if result != StepResult::Done && is_known != Some(true) {
-        let step = name();
+    if result != StepResult::Done && !repeats_reason {
         let ended = result.predicate();
         if result.is_success() {
-            log.write(move || tracing::warn!(step, "a shutdown step {ended}"));
+            log.write(move || tracing::warn!(step = name, "a shutdown step {ended}"));
         } else {
-            log.write(move || tracing::error!(step, error, "a shutdown step {ended}"));
+            log.write(move || tracing::error!(step = name, error, "a shutdown step {ended}"));
         }
     }
 }

@@ -12,7 +12,7 @@ use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOw
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::task_result;
-use crate::report::Reason;
+use crate::report::{Cause, Reason};
 use crate::state::Inner;
 use crate::step::Step;
 
@@ -63,21 +63,35 @@ pub(crate) fn spawn<S, E>(
     let subject = format!("server `{name}`");
     let task = AbortOnDropHandle::new(runtime.spawn(async move {
         let result = catch_panic(|| async { task_result(server.await) }).await;
-        let is_serving = |shutdown: &Arc<Inner>| !shutdown.intake_closed.is_cancelled();
-        let Some(shutdown) = handle.upgrade().filter(is_serving) else {
+        let Some(shutdown) = handle.upgrade() else {
             return result;
         };
-        shutdown.begin(Reason::Server(match &result {
-            Ok(Ok(())) => format!("{subject} ended before the shutdown"),
+        if shutdown.intake_closed.is_cancelled() {
+            return result;
+        }
+        let failure = match &result {
+            Ok(Ok(())) => {
+                // No failed task, because the error of the step adds a remedy to this reason.
+                shutdown.begin(Reason::Server(format!(
+                    "{subject} ended before the shutdown"
+                )));
+                return Ok(Err(ENDED_TOO_EARLY.to_owned()));
+            }
             Ok(Err(error)) => format!("{subject} failed: {error}"),
             Err(panic) => format!("{subject} panicked: {panic}"),
-        }));
-        result.map(|result| result.and(Err(ENDED_TOO_EARLY.into())))
+        };
+        shutdown.begin(Cause {
+            reason: Reason::Server(failure),
+            failed_task: Some(tokio::task::id()),
+        });
+        result
     }));
     let running = task.abort_handle();
     let mut step = Step::new(name, |_| async {
-        let panicked = |message| resume_unwind(Box::new(message));
-        Ok(task.await?.unwrap_or_else(panicked)?)
+        match task.await? {
+            Ok(result) => Ok(result?),
+            Err(panic) => resume_unwind(Box::new(panic)),
+        }
     });
     step.task = Some(running);
     step.abort_hint = Some("requests or streams were still open");

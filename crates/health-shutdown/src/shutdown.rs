@@ -266,7 +266,7 @@ impl Shutdown {
     ///
     /// Use it to avoid starting long work that would be cut off.
     pub fn is_announced(&self) -> bool {
-        self.inner.begun.initialized()
+        self.inner.has_begun()
     }
 
     /// Returns a future that completes with the reason when a shutdown begins. It is cancel safe.
@@ -275,7 +275,7 @@ impl Shutdown {
     /// balancers still send requests at that time.
     pub fn announced(&self) -> impl Future<Output = Reason> + Send + use<> {
         let inner = Arc::clone(&self.inner);
-        async move { inner.begun.wait().await.reason.clone() }
+        async move { inner.progress.wait().await.reason.clone() }
     }
 
     /// Returns the report so far, or `None` if no shutdown has begun.

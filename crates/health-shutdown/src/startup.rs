@@ -1,9 +1,9 @@
 //! Runs a task that must succeed before the service is ready.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use health_core::ReporterSpec;
 use health_core::integration::{TaskOutput, catch_panic, lock, startup_gate};
+use health_core::{Reporter, ReporterSpec};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -39,14 +39,6 @@ pub(crate) fn spawn(
     let mut announced = shutdown.announced.subscribe();
     let handle = Arc::downgrade(shutdown);
     runtime.spawn(async move {
-        let fail = |how: String| {
-            let Some(shutdown) = handle.upgrade() else {
-                return reporter.set_unhealthy(how);
-            };
-            let reason = Reason::Startup(format!("startup task `{name}` {how}"));
-            shutdown.begin(reason.clone());
-            shutdown.report_failure(&reporter, how, reason);
-        };
         let result = tokio::select! {
             biased;
             _ = announced.wait_for(|begun| *begun) => None,
@@ -61,8 +53,8 @@ pub(crate) fn spawn(
                 reporter.set_healthy();
                 succeeded.cancel();
             }
-            Some(Ok(Err(error))) => fail(format!("failed: {error}")),
-            Some(Err(panic)) => fail(format!("panicked: {panic}")),
+            Some(Ok(Err(error))) => fail(&handle, &name, &reporter, format!("failed: {error}")),
+            Some(Err(panic)) => fail(&handle, &name, &reporter, format!("panicked: {panic}")),
             // An abandoned task has no result, so it has not passed.
             None => {
                 if let Some(shutdown) = handle.upgrade() {
@@ -75,4 +67,14 @@ pub(crate) fn spawn(
         reporter.freeze();
     });
     Ok(())
+}
+
+/// Begins the shutdown because the task `name` has failed, and shows the failure in its check.
+fn fail(shutdown: &Weak<Inner>, name: &str, reporter: &Reporter, how: String) {
+    let Some(shutdown) = shutdown.upgrade() else {
+        return reporter.set_unhealthy(how);
+    };
+    let reason = Reason::Startup(format!("startup task `{name}` {how}"));
+    shutdown.begin(reason.clone());
+    shutdown.report_failure(reporter, how, reason);
 }

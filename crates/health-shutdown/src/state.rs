@@ -1,4 +1,22 @@
 //! The state that the handles, triggers and tasks of one shutdown share.
+//!
+//! # How a shutdown begins
+//!
+//! Every trigger calls [`Inner::begin`], from any thread. Only the first call has an effect. It sets three fields in
+//! this order, and none of them is ever reset:
+//!
+//! 1. `triggered` elects that first call. Readiness may still pass. From now on a worker may return without failing,
+//!    and the panic hook ignores panics.
+//! 2. `progress` holds the reason and the report. When it is set, the watchdog is armed and readiness has failed.
+//! 3. `announced` passes the same fact on to workers and startup tasks. It is a channel, so that they can wait without
+//!    keeping [`Inner`] alive. It closes when the last handle is dropped.
+//!
+//! So the shutdown *has begun* when `progress` is set. No step runs and no worker is told before that, which means
+//! that nothing stops while the node is still ready. The public API calls this state *announced*, after its phase.
+//!
+//! `begin` runs no step. `Shutdown::run` waits for `progress` and runs the phases. It cancels `intake_closed` after the
+//! drain delay, and sets `ended` when the report is written. The deadline counts from `begin`, even if the program
+//! calls `run` later or never.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -20,12 +38,13 @@ use crate::clock;
 use crate::log::BackgroundLog;
 use crate::output::Output;
 use crate::plan::Plan;
-use crate::progress::ShutdownProgress;
-use crate::report::{Reason, ShutdownReport, StepReport};
+use crate::progress::{ShutdownProgress, StepId};
+use crate::report::{Cause, Reason, ShutdownReport, StepReport};
 use crate::step::Step;
 #[cfg(all(feature = "systemd", unix))]
 use crate::systemd::SystemdNotifier;
 use crate::triggers::policy::CriticalPolicy;
+use crate::triggers::signals::Signal;
 use crate::watchdog::{self, Watchdog, Watched};
 
 #[derive(Debug)]
@@ -36,12 +55,13 @@ pub(crate) struct Inner {
     pub(crate) phase_deadlines: BTreeMap<Phase, Duration>,
     pub(crate) policy: Option<CriticalPolicy>,
     pub(crate) plan: Mutex<Plan>,
-    /// Whether a shutdown has been triggered. `begun` follows when readiness has failed.
+    /// Whether `begin` has been called.
     pub(crate) triggered: AtomicBool,
     /// Whether a failure has caused the shutdown. Set before readiness fails, because a cluster then reads it.
     pub(crate) has_failed: AtomicBool,
-    pub(crate) begun: SetOnce<Arc<ShutdownProgress>>,
-    /// `true` when a shutdown has begun; closed when the last handle is dropped.
+    /// Set when the shutdown has begun.
+    pub(crate) progress: SetOnce<Arc<ShutdownProgress>>,
+    /// Turns `true` just after `progress` is set.
     pub(crate) announced: watch::Sender<bool>,
     /// Cancelled when the last startup task has succeeded, and with it all earlier ones.
     pub(crate) startup: Mutex<Option<CancellationToken>>,
@@ -66,7 +86,7 @@ pub(crate) struct Inner {
 #[derive(Debug, Default)]
 pub(crate) struct Workers {
     /// The first failure.
-    pub(crate) failure: OnceLock<Reason>,
+    pub(crate) failure: OnceLock<Cause>,
     pub(crate) has_hung: Arc<AtomicBool>,
     /// How many workers occupy a thread now.
     pub(crate) polled: AtomicUsize,
@@ -85,17 +105,35 @@ impl Inner {
         lock(&self.plan)
     }
 
+    /// Takes the steps that run next in `phase`. The plan is unlocked while they run.
+    pub(crate) fn next_steps(&self, phase: Phase) -> Option<Vec<(StepId, Step)>> {
+        self.plan().next_steps(phase)
+    }
+
+    /// Whether any step has yet to start.
+    pub(crate) fn has_waiting_steps(&self) -> bool {
+        !self.plan().is_empty()
+    }
+
+    /// Whether `begin` has been called. Readiness may still pass.
+    pub(crate) fn is_triggered(&self) -> bool {
+        self.triggered.load(Ordering::Acquire)
+    }
+
+    /// Whether the shutdown has begun, so that readiness has failed.
+    pub(crate) fn has_begun(&self) -> bool {
+        self.progress.initialized()
+    }
+
     /// Whether the steps are running or can still run: `Shutdown::run` has not returned, and its runtime exists.
     pub(crate) fn is_active(&self) -> bool {
-        // A handle in a reference cycle outlives its runtime. A runtime that was dropped cancels a new task at once.
-        let is_dropped =
-            |runtime: &Handle| matches!(runtime.spawn(async {}).now_or_never(), Some(Err(_)));
+        // A handle in a reference cycle outlives its runtime.
         !self.ended.initialized() && !lock(&self.runtime).as_ref().is_some_and(is_dropped)
     }
 
     /// The report so far; `None` before a shutdown begins.
     pub(crate) fn report(&self) -> Option<ShutdownReport> {
-        self.begun.get().map(|progress| self.report_of(progress))
+        self.progress.get().map(|progress| self.report_of(progress))
     }
 
     /// A report for the program, which can arm the watchdog with it.
@@ -115,29 +153,31 @@ impl Inner {
         };
         let mut plan = self.plan();
         plan.insert(phase, step);
-        match self.begun.get() {
+        match self.progress.get() {
             Some(progress) => progress.update(|all, _| all.steps.push(report)),
             None => plan.reports.push(report),
         }
     }
 
-    /// Begins the shutdown. Only the first reason counts.
-    pub(crate) fn begin(self: &Arc<Self>, reason: Reason) {
-        let reason = reason.redact(&self.health);
+    /// Begins the shutdown. Only the first call counts. If a worker has failed already, that failure is the cause.
+    pub(crate) fn begin(self: &Arc<Self>, cause: impl Into<Cause>) {
+        let mut cause = cause.into();
+        cause.reason = cause.reason.redact(&self.health);
         if self.triggered.swap(true, Ordering::AcqRel) {
+            let reason = cause.reason;
             self.log
                 .write(move || tracing::debug!(%reason, "already shutting down"));
             return;
         }
         // A worker whose restart a guard still vetoes has failed first.
-        let reason = self.workers.failure.get().cloned().unwrap_or(reason);
-        // Locked until `begun` is set, so that each step is in the report.
+        let cause = self.workers.failure.get().cloned().unwrap_or(cause);
+        let reason = cause.reason.clone();
+        // Locked until `progress` is set, so that each step is in the report.
         let mut plan = self.plan();
         let steps = mem::take(&mut plan.reports);
         let deadline = self.deadline;
         let drain_delay = self.drain_delay_after(&reason);
-        let progress =
-            ShutdownProgress::new(reason.clone(), drain_delay, steps, redaction(&self.health));
+        let progress = ShutdownProgress::new(cause, drain_delay, steps, redaction(&self.health));
         let progress = Arc::new(progress);
         // Armed first, because the deadline must hold even if the rest blocks.
         self.arm_watchdog(Arc::clone(&progress));
@@ -155,18 +195,9 @@ impl Inner {
         let transitions = begin_shutdown_deferring_logs(&self.health, self.deadline);
         self.log.write(move || {
             transitions.write();
-            // Logged now, because the process may be killed before the shutdown ends.
-            let waiting_for = (!run_called).then_some("`Shutdown::run` or `serve`");
-            let drain_delay =
-                (!drain_delay.is_zero()).then_some(tracing::field::debug(drain_delay));
-            let message = format!("shutting down: {reason}");
-            if reason.is_failure() {
-                tracing::error!(drain_delay, ?deadline, waiting_for, "{message}");
-            } else {
-                tracing::info!(drain_delay, ?deadline, waiting_for, "{message}");
-            }
+            log_beginning(&reason, drain_delay, deadline, run_called);
         });
-        let _ = self.begun.set(Arc::clone(&progress));
+        let _ = self.progress.set(Arc::clone(&progress));
         drop(plan);
         self.announced.send_replace(true);
         // Does not report liveness, because the runtime may be blocked.
@@ -180,8 +211,11 @@ impl Inner {
     pub(crate) fn report_failure(&self, reporter: &Reporter, message: String, reason: Reason) {
         let lines = fail_deferring_logs(reporter, message);
         let reason = reason.redact(&self.health);
-        let begun = self.begun.get();
-        if begun.is_none_or(|progress| progress.reason != reason) {
+        if self
+            .progress
+            .get()
+            .is_none_or(|progress| progress.reason != reason)
+        {
             self.log.write(|| lines.write());
         }
     }
@@ -203,17 +237,22 @@ impl Inner {
 
     /// How long the service keeps serving after readiness has failed.
     fn drain_delay_after(&self, reason: &Reason) -> Duration {
-        let is_pending = |succeeded: &CancellationToken| !succeeded.is_cancelled();
-        let is_starting = matches!(reason, Reason::Startup(_))
-            || lock(&self.startup).as_ref().is_some_and(is_pending);
+        let is_starting = matches!(reason, Reason::Startup(_)) || self.has_pending_startup_task();
         // No load balancer sends requests to a node that was never ready.
         let was_never_ready = is_starting && self.health.lifecycle() == Lifecycle::Starting;
         // SIGINT comes from a terminal, or from a platform that sends SIGKILL a few seconds later.
-        if was_never_ready || *reason == Reason::Signal("SIGINT") {
+        if was_never_ready || *reason == Reason::Signal(Signal::Interrupt.name()) {
             Duration::ZERO
         } else {
             self.drain_delay
         }
+    }
+
+    /// Whether a startup task has not succeeded yet.
+    fn has_pending_startup_task(&self) -> bool {
+        lock(&self.startup)
+            .as_ref()
+            .is_some_and(|succeeded| !succeeded.is_cancelled())
     }
 
     /// Tells servers to stop taking requests, and ends event streams, because servers would wait for them.
@@ -245,6 +284,23 @@ impl Inner {
             self.log
                 .write(move || tracing::debug!(%error, "cannot notify systemd"));
         }
+    }
+}
+
+/// Whether a runtime was dropped. Such a runtime cancels a new task at once.
+fn is_dropped(runtime: &Handle) -> bool {
+    matches!(runtime.spawn(async {}).now_or_never(), Some(Err(_)))
+}
+
+/// Logs that a shutdown has begun. This is not left to the report, because the process may be killed before the end.
+fn log_beginning(reason: &Reason, drain_delay: Duration, deadline: Duration, run_called: bool) {
+    let waiting_for = (!run_called).then_some("`Shutdown::run` or `serve`");
+    let drain_delay = (!drain_delay.is_zero()).then_some(tracing::field::debug(drain_delay));
+    let message = format!("shutting down: {reason}");
+    if reason.is_failure() {
+        tracing::error!(drain_delay, ?deadline, waiting_for, "{message}");
+    } else {
+        tracing::info!(drain_delay, ?deadline, waiting_for, "{message}");
     }
 }
 

@@ -52,11 +52,13 @@ impl SystemdNotifier {
         };
         let socket = UnixDatagram::unbound()?;
         socket.set_nonblocking(true)?;
-        let variable = |name| env::var(name).ok();
         Ok(Some(Self {
             socket,
             address: parse_address(&address)?,
-            watchdog: watchdog_interval(variable("WATCHDOG_USEC"), variable("WATCHDOG_PID")),
+            watchdog: watchdog_interval(
+                env::var("WATCHDOG_USEC").ok(),
+                env::var("WATCHDOG_PID").ok(),
+            ),
             sent: Mutex::default(),
         }))
     }

@@ -38,6 +38,13 @@ pub(crate) struct Watched {
     pub(crate) explain: Box<dyn FnOnce() -> u8 + Send>,
 }
 
+impl Watched {
+    fn time_left(&self) -> Duration {
+        self.deadline
+            .saturating_duration_since(clock::real_instant())
+    }
+}
+
 enum Event {
     Began(Watched),
     RuntimeBlocked,
@@ -47,14 +54,7 @@ enum Event {
 impl Watchdog {
     pub(crate) fn start() -> io::Result<Self> {
         let (sender, events) = mpsc::channel();
-        let watch = move || {
-            if let Ok(Event::Began(shutdown)) = events.recv()
-                && wait_until_overdue(&shutdown, &events)
-            {
-                exit((shutdown.explain)());
-            }
-        };
-        spawn_thread("shutdown-watchdog", watch)?;
+        spawn_thread("shutdown-watchdog", move || watch(&events))?;
         Ok(Self(sender))
     }
 
@@ -75,11 +75,18 @@ impl Watchdog {
     }
 }
 
+/// The thread: waits until a shutdown begins, and ends the process if it is overdue.
+fn watch(events: &Receiver<Event>) {
+    if let Ok(Event::Began(shutdown)) = events.recv()
+        && wait_until_overdue(&shutdown, events)
+    {
+        exit((shutdown.explain)());
+    }
+}
+
 /// Returns `true` when the process must end, or `false` when the watchdog can no longer be armed.
 fn wait_until_overdue(shutdown: &Watched, events: &Receiver<Event>) -> bool {
-    let deadline = shutdown.deadline;
-    let time_left = || deadline.saturating_duration_since(clock::real_instant());
-    let mut timeout = time_left() + MARGIN;
+    let mut timeout = shutdown.time_left() + MARGIN;
     loop {
         timeout = match events.recv_timeout(timeout) {
             Err(RecvTimeoutError::Timeout) if (shutdown.is_active)() => return true,
@@ -88,7 +95,7 @@ fn wait_until_overdue(shutdown: &Watched, events: &Receiver<Event>) -> bool {
             Ok(Event::RuntimeBlocked) => MARGIN,
             Ok(Event::Exiting) => {
                 let worker_has_hung = shutdown.worker_has_hung.load(Ordering::Relaxed);
-                thread::sleep(exit_time(time_left(), worker_has_hung));
+                thread::sleep(exit_time(shutdown.time_left(), worker_has_hung));
                 return true;
             }
             // A shutdown begins only once.

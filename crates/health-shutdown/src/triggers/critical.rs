@@ -31,7 +31,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
             return;
         };
         // The supervisor of a failed worker begins the shutdown itself.
-        if shutdown.begun.initialized() || shutdown.workers.failure.get().is_some() {
+        if shutdown.has_begun() || shutdown.workers.failure.get().is_some() {
             return;
         }
         let report = shutdown.health.report();
@@ -45,8 +45,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
         };
         // One more run confirms the failure. A run without a result leaves the check failing.
         let _ = shutdown.health.run_now(&check).await;
-        let current = || current_failure(&shutdown, &policy, &check, since);
-        let Some(failure) = current() else {
+        let Some(failure) = current_failure(&shutdown, &policy, &check, since) else {
             continue;
         };
         if failures.confirm(&check) {
@@ -69,7 +68,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
             log_veto_timeout(&shutdown, policy.veto_timeout);
         }
         // The check may have recovered while the guards were asked.
-        if current().is_some() {
+        if current_failure(&shutdown, &policy, &check, since).is_some() {
             shutdown.begin(Reason::Critical(text));
         }
     }
@@ -130,7 +129,9 @@ fn current_failure(
     since: Instant,
 ) -> Option<CriticalFailure> {
     let state = shutdown.health.check_state(check)?;
-    CheckObservation::new(&state, policy).filter(|_| !is_in_maintenance(&shutdown.health))?;
+    if CheckObservation::new(&state, policy).is_none() || is_in_maintenance(&shutdown.health) {
+        return None;
+    }
     let mut failure =
         CriticalFailure::new(&shutdown.health.report().node_id, check, &state.reason());
     failure.runs = state.consecutive_failures();

@@ -62,6 +62,13 @@ struct FailingCheck {
     next_attempt: Option<Instant>,
 }
 
+impl FailingCheck {
+    /// Whether the failure has lasted for `time`, and is neither ignored nor waiting for a retry after a veto.
+    fn is_due(&self, time: Duration, now: Instant) -> bool {
+        now - self.since >= time && self.next_attempt.is_some_and(|at| at <= now)
+    }
+}
+
 /// All critical failures of the node.
 #[derive(Debug)]
 pub(crate) struct FailureTracker {
@@ -117,11 +124,10 @@ impl FailureTracker {
             return None;
         }
         let sustained = self.policy.after.saturating_add(self.jitter);
-        let is_due = |failure: &FailingCheck| {
-            now - failure.since >= sustained && failure.next_attempt.is_some_and(|at| at <= now)
-        };
-        let mut failures = self.by_check.iter();
-        let (check, failure) = failures.find(|(_, failure)| is_due(failure))?;
+        let (check, failure) = self
+            .by_check
+            .iter()
+            .find(|(_, failure)| failure.is_due(sustained, now))?;
         Some((check.clone(), failure.since))
     }
 

@@ -1,7 +1,6 @@
 //! Begins a shutdown when a task or thread of the process panics.
 
 use std::panic::{PanicHookInfo, set_hook, take_hook};
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use health_core::integration::{is_isolated, panic_text, spawn_thread};
@@ -20,7 +19,7 @@ pub(crate) fn install_hook(shutdown: &Arc<Inner>) {
         // An isolated panic is caught and reported. A panic during a shutdown changes nothing.
         if !is_isolated()
             && let Some(shutdown) = shutdown.upgrade()
-            && !shutdown.triggered.load(Ordering::Acquire)
+            && !shutdown.is_triggered()
         {
             begin_on_thread(&shutdown, Reason::Panic(describe(panic)));
         }

@@ -178,11 +178,9 @@ pub(crate) fn listen(signals: Signals, shutdown: &Arc<Inner>) -> io::Result<()> 
     let mut listeners = lock(&LISTENERS);
     install_handlers(&signals)?;
     // A shutdown that has ended after a signal would take the next Ctrl-C for a second one.
-    let is_released = |listener: &mut Listener| {
-        let shutdown = listener.shutdown.upgrade();
-        shutdown.is_none_or(|shutdown| shutdown.ended.initialized())
-    };
-    let released: Vec<_> = listeners.extract_if(.., is_released).collect();
+    let released: Vec<_> = listeners
+        .extract_if(.., |listener| listener.has_ended())
+        .collect();
     listeners.push(Listener {
         state: SignalState::new(signals),
         shutdown: Arc::downgrade(shutdown),
@@ -214,11 +212,21 @@ fn dispatch(signal: Signal) {
 }
 
 impl Listener {
+    /// Whether the shutdown has run to its end, or was dropped.
+    fn has_ended(&self) -> bool {
+        self.shutdown
+            .upgrade()
+            .is_none_or(|shutdown| shutdown.ended.initialized())
+    }
+
     /// Whether the shutdown can act on a stop signal, or the process is stopping already.
     fn is_listening(&self) -> bool {
         let is_stopping = self.state.first.is_some() || watchdog::is_exiting();
-        let is_active = |shutdown: Arc<Inner>| shutdown.is_active();
-        is_stopping || self.shutdown.upgrade().is_some_and(is_active)
+        is_stopping
+            || self
+                .shutdown
+                .upgrade()
+                .is_some_and(|shutdown| shutdown.is_active())
     }
 
     fn receive(&mut self, signal: Signal, now: Instant) {
@@ -241,18 +249,17 @@ impl Listener {
     /// Tells the person who pressed Ctrl-C what a slow shutdown waits for.
     fn explain_wait(&self) {
         let shutdown = Weak::clone(&self.shutdown);
-        let explain = move || {
+        let _ = spawn_thread("shutdown-notice", move || {
             thread::sleep(NOTICE_AFTER);
-            let report = shutdown.upgrade().and_then(|shutdown| shutdown.report());
-            // Without a handle the steps have run, and `main` drops its runtime.
-            let what = report.map_or("the program to exit".to_owned(), |report| {
-                report.waits_for()
-            });
+            let what = match shutdown.upgrade().and_then(|shutdown| shutdown.report()) {
+                Some(report) => report.waits_for(),
+                // Without a handle the steps have run, and `main` drops its runtime.
+                None => "the program to exit".to_owned(),
+            };
             output::print(&format!(
                 "shutting down: waiting for {what}; a second Ctrl-C exits at once"
             ));
-        };
-        let _ = spawn_thread("shutdown-notice", explain);
+        });
     }
 }
 

@@ -17,12 +17,12 @@ use health_core::model::Phase;
 use health_core::{Reporter, ReporterSpec};
 use tokio::runtime::Handle;
 use tokio::sync::SetOnce;
-use tokio::task::AbortHandle;
+use tokio::task::{self, AbortHandle};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::critical::await_permission;
 use crate::error::{Error, task_result};
-use crate::report::Reason;
+use crate::report::{Cause, Reason};
 use crate::state::{Inner, Workers};
 use crate::step::Step;
 
@@ -76,14 +76,9 @@ where
         is_polled: AtomicBool::new(false),
         result: SetOnce::new(),
     });
-    let worker = || {
-        supervisor
-            .worker
-            .worker(Some(shutdown.announced.subscribe()))
-    };
-    let work = work(worker());
+    let work = work(supervisor.new_worker(shutdown));
     let startup = lock(&shutdown.startup).clone();
-    let mut worker = worker();
+    let mut worker = supervisor.new_worker(shutdown);
     let work = async move {
         if let Some(startup) = startup
             && !startup.is_cancelled()
@@ -117,6 +112,11 @@ where
 }
 
 impl Supervisor {
+    /// Creates a handle by which the worker reports its progress, and learns of the shutdown.
+    fn new_worker(&self, shutdown: &Inner) -> Worker {
+        self.worker.worker(Some(shutdown.announced.subscribe()))
+    }
+
     /// The worker's task.
     async fn run(self: Arc<Self>, work: impl Future<Output = Result<(), String>>) {
         let mut work = pin!(catch_panic(|| work));
@@ -128,24 +128,31 @@ impl Supervisor {
             self.is_polled.store(false, Ordering::Relaxed);
             poll
         });
-        let is_triggered = |shutdown: Arc<Inner>| shutdown.triggered.load(Ordering::Acquire);
         match ended.await {
-            Ok(Ok(())) if self.shutdown.upgrade().is_none_or(is_triggered) => {
+            Ok(Ok(())) if self.may_return() => {
                 let _ = self.result.set(Ok(()));
             }
-            Ok(Ok(())) => self.fail("returned before the shutdown"),
-            Ok(Err(error)) => self.fail(&format!("failed: {error}")),
-            Err(panic) => self.fail(&format!("panicked: {panic}")),
+            Ok(Ok(())) => self.fail(task::id(), "returned before the shutdown"),
+            Ok(Err(error)) => self.fail(task::id(), &format!("failed: {error}")),
+            Err(panic) => self.fail(task::id(), &format!("panicked: {panic}")),
         }
+    }
+
+    /// Whether the worker may return, because the service is stopping.
+    fn may_return(&self) -> bool {
+        self.shutdown
+            .upgrade()
+            .is_none_or(|shutdown| shutdown.is_triggered())
     }
 
     /// Waits until the worker ends or hangs, and begins the shutdown if it has failed.
     async fn supervise(self: Arc<Self>, task: AbortOnDropHandle<()>, reporter: Reporter) {
+        let task_id = task.abort_handle().id();
         let mut detector = HangDetector::new(self.timeout);
         let result = loop {
             match tokio::time::timeout(detector.tick(), self.result.wait()).await {
                 Ok(result) => break result,
-                Err(_) if detector.observe(self.worker.beats()) => self.fail_as_hung(),
+                Err(_) if detector.observe(self.worker.beats()) => self.fail_as_hung(task_id),
                 Err(_) => {}
             }
         };
@@ -158,7 +165,7 @@ impl Supervisor {
         let restart = async {
             tokio::select! {
                 biased;
-                _ = shutdown.begun.wait() => {}
+                _ = shutdown.progress.wait() => {}
                 () = await_permission(&shutdown, &self.name, failure) => {
                     shutdown.begin(Reason::Worker(failure.clone()));
                 }
@@ -180,7 +187,7 @@ impl Supervisor {
             let may_be_starved = !self.is_polled.load(Ordering::Relaxed)
                 && self.all.polled.load(Ordering::Relaxed) > 0;
             if detector.observe(self.worker.beats()) && !may_be_starved {
-                self.fail_as_hung();
+                self.fail_as_hung(task.id());
             }
         }
         let Some(Err(failure)) = self.result.get() else {
@@ -193,7 +200,7 @@ impl Supervisor {
             };
             if runtime_stall(&shutdown.health) >= BLOCKED_AFTER {
                 shutdown.begin(Reason::Worker(failure.clone()));
-                if let Some(progress) = shutdown.begun.get()
+                if let Some(progress) = shutdown.progress.get()
                     && matches!(progress.reason, Reason::Worker(_))
                 {
                     shutdown.watchdog.expire_deadline();
@@ -203,20 +210,23 @@ impl Supervisor {
         }
     }
 
-    fn fail_as_hung(&self) {
+    fn fail_as_hung(&self, task: task::Id) {
         self.all.has_hung.store(true, Ordering::Relaxed);
-        self.fail(&format!(
-            "is hung: it has not called `beat` or `idle` for {:?}",
-            self.timeout
-        ));
+        let timeout = self.timeout;
+        let how = format!("is hung: it has not called `beat` or `idle` for {timeout:?}");
+        self.fail(task, &how);
     }
 
-    fn fail(&self, how: &str) {
+    /// Records the failure of the worker, which runs as `task`. Only its first failure counts.
+    fn fail(&self, task: task::Id, how: &str) {
         if let Some(shutdown) = self.shutdown.upgrade() {
             let failure = shutdown
                 .health
                 .redact(&format!("worker `{}` {how}", self.name));
-            let _ = self.all.failure.set(Reason::Worker(failure.clone()));
+            let _ = self.all.failure.set(Cause {
+                reason: Reason::Worker(failure.clone()),
+                failed_task: Some(task),
+            });
             let _ = self.result.set(Err(failure));
         }
     }

@@ -75,6 +75,18 @@ async fn a_server_that_ends_early_is_the_reason_for_the_shutdown() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_summary_names_a_failed_server_once_however_long_its_error_is() {
+    for length in [10, 10_000] {
+        let shutdown = running().1.install().unwrap();
+        let server = move |_stop| async move { Err(std::io::Error::other("x".repeat(length))) };
+        shutdown.spawn_server("api", server).unwrap();
+        let text = shutdown.run().await.to_string();
+        let summary = text.lines().next().unwrap();
+        assert_eq!(summary.matches("`api`").count(), 1, "{summary}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn two_servers_that_fail_with_the_same_error_are_both_reported() {
     let shutdown = running().1.install().unwrap();
     for name in ["api", "admin"] {

@@ -25,30 +25,32 @@ pub(super) fn install_handlers(signals: &Signals) -> io::Result<()> {
     let mut incoming =
         iterator::Signals::new([SIGTERM, SIGINT, SIGQUIT].into_iter().chain(hangup))?;
     let receiver = incoming.handle();
-    let receive = move || {
-        // A signal mask is inherited from the parent process. A signal is delivered if one thread
-        // does not block it. The handlers are installed by now, so a pending signal does no harm.
-        let all = [
-            signal::SIGTERM,
-            signal::SIGINT,
-            signal::SIGQUIT,
-            signal::SIGHUP,
-        ];
-        if let Err(error) = SigSet::from_iter(all).thread_unblock() {
-            tracing::warn!(%error, "cannot unblock the stop signals");
-        }
-        for number in incoming.forever() {
-            dispatch(match number {
-                SIGINT => Signal::Interrupt,
-                SIGHUP => Signal::Hangup,
-                SIGQUIT => Signal::Quit,
-                _ => Signal::Terminate,
-            });
-        }
-    };
-    spawn_thread("shutdown-signals", receive)?;
+    spawn_thread("shutdown-signals", move || receive(&mut incoming))?;
     let _ = RECEIVER.set(receiver);
     Ok(())
+}
+
+/// The thread: dispatches each signal that arrives.
+fn receive(incoming: &mut iterator::Signals) {
+    // A signal mask is inherited from the parent process. A signal is delivered if one thread
+    // does not block it. The handlers are installed by now, so a pending signal does no harm.
+    let all = [
+        signal::SIGTERM,
+        signal::SIGINT,
+        signal::SIGQUIT,
+        signal::SIGHUP,
+    ];
+    if let Err(error) = SigSet::from_iter(all).thread_unblock() {
+        tracing::warn!(%error, "cannot unblock the stop signals");
+    }
+    for number in incoming.forever() {
+        dispatch(match number {
+            SIGINT => Signal::Interrupt,
+            SIGHUP => Signal::Hangup,
+            SIGQUIT => Signal::Quit,
+            _ => Signal::Terminate,
+        });
+    }
 }
 
 /// Whether a signal is ignored. `SigIgn` in `/proc/PID/status` is a hexadecimal mask whose lowest
