@@ -19,6 +19,11 @@ pub(crate) fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
+/// A time in microseconds.
+pub(crate) fn microseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}
+
 /// Seconds as a time; 0 if they are negative, and at most 584 years.
 pub(crate) fn duration(seconds: f64) -> Duration {
     Duration::from_nanos(round(seconds * 1e9))

@@ -1,4 +1,32 @@
 //! The state of one follower. Pure: time is an argument, and the monitor holds the lock.
+//!
+//! # From a measured lag to an estimate
+//!
+//! [`Leader::measure`] returns the age of the oldest entry that the follower is not known to have applied. The age is
+//! exact if the leader's history reaches back to that entry, and otherwise a lower bound. It can mislead in two ways:
+//!
+//! - Some followers report their position only once per [report interval](Sample::report_interval()). Between two
+//!   reports the age grows, although the follower keeps applying. So the lag at the last [`Report`] is used instead,
+//!   until the next report is overdue. A sample without a report interval never has such a *current report*.
+//! - The age is interpolated between two samples of the leader. After missed or slow polls they are far apart.
+//!
+//! [`FollowerTracker::estimate`] corrects for both. The first row that applies counts:
+//!
+//! | measured | condition | estimate |
+//! |---|---|---|
+//! | `Exact(0)` | the follower has applied everything | `Exact(0)` |
+//! | `Exact(age)` | there is a current report | `Estimated(lag at the report)` |
+//! | `Exact(age)` | the entry was written during a gap in the samples | `Estimated(age)` |
+//! | `Exact(age)` | the proven upper bound is far above `age` | `Estimated(age)` |
+//! | `AtLeast(age)` | there is a current report | `AtLeast(lag at the report)` |
+//! | any | | as measured |
+//!
+//! The evidence stays as measured, with one exception. Just after monitoring starts, a follower's position often
+//! precedes the leader's history only because its next report is still to come. [`Evidence::Incomplete`] would degrade
+//! the check, so it becomes [`Evidence::Reported`] while the current report has a lag of zero.
+//!
+//! The status, the level and the forecast use the estimate. It never lowers the proven upper bound,
+//! [`LastSample::at_most`], which decides where reads are routed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,6 +35,7 @@ use crate::alert::level::{Condition, FollowerState, Level, Observation, StateTra
 use crate::alert::state::AlertState;
 use crate::alert::stops::StopState;
 use crate::alert::{AlertEvent, AlertKind};
+use crate::convert::microseconds;
 use crate::measure::position::{Leader, MeasuredLag, PreviousSample, Started};
 use crate::measure::rates::{RateMeter, Rates};
 use crate::measure::reports::Report;
@@ -18,6 +47,8 @@ use crate::predict::history::History;
 
 /// A measured lag jitters with the clocks. Only more progress than this counts, in microseconds.
 const MEASURED_TOLERANCE: u64 = 100_000;
+/// More than this many intervals between two samples are a gap.
+const GAP_INTERVALS: u32 = 3;
 
 /// What a caller pushes for a follower.
 #[derive(Clone, Copy, Debug)]
@@ -146,6 +177,9 @@ impl FollowerTracker {
             self.rates = RateMeter::default();
             self.report = None;
         }
+        let age = measured.lag.duration();
+        let elapsed = self.since_last_sample(at);
+        self.report = Some(Report::after(self.report, sample, at, age, elapsed));
         let (lag, evidence) = self.estimate(started, at, sample, &measured);
         self.rates.observe(at, sample.leader, sample.applied);
         let observation = Observation {
@@ -163,12 +197,13 @@ impl FollowerTracker {
             is_ahead: sample.applied > sample.leader,
             reset,
         };
-        let to_leader = |position| sample.leader.saturating_sub(position);
         let visible = sample.contiguous.unwrap_or(sample.applied);
         let last = LastSample {
             at,
             behind: sample.behind(),
-            not_received: sample.received.map(to_leader),
+            not_received: sample
+                .received
+                .map(|received| sample.leader.saturating_sub(received)),
             lag,
             applied: sample.applied,
             evidence,
@@ -177,56 +212,79 @@ impl FollowerTracker {
             has_positions: true,
             visible: sample.waitable.then_some(visible),
             at_most: measured.at_most.map(|bound| bound.max(sample.possible_lag)),
-            oldest_entry: (measured.lag.duration() + measured.staleness).max(sample.possible_lag),
+            oldest_entry: (age + measured.staleness).max(sample.possible_lag),
             report_interval: sample.report_interval,
             epoch: sample.epoch,
         };
         (observation, last)
     }
 
-    /// The lag for the status, the level and the regression, and what it is based on.
+    /// Corrects a measured lag, by the table at the top of this file.
+    ///
+    /// `self.report` already includes the sample, while `self.last` and the interval do not.
     fn estimate(
-        &mut self,
+        &self,
         started: Started,
         at: Duration,
         sample: &Sample,
         measured: &MeasuredLag,
     ) -> (Lag, Evidence) {
-        let age = measured.lag.duration();
-        let elapsed = self
-            .last
-            .map_or(Duration::MAX, |last| at.saturating_sub(last.at));
-        let report = Report::after(self.report, sample, at, age, elapsed);
-        self.report = Some(report);
-        let held = report.lag(at, sample.report_interval);
+        let lag_at_report = self
+            .report
+            .and_then(|report| report.lag(at, sample.report_interval));
+        let lag = match (measured.lag, lag_at_report) {
+            (Lag::Exact(Duration::ZERO), _) if sample.behind() == 0 => measured.lag,
+            (Lag::Exact(_), Some(lag)) => Lag::Estimated(lag),
+            (Lag::Exact(age), None)
+                if self.is_from_gap(at, sample) || self.has_loose_bound(started, at, measured) =>
+            {
+                Lag::Estimated(age)
+            }
+            (Lag::AtLeast(_), Some(lag)) => Lag::AtLeast(lag),
+            _ => measured.lag,
+        };
+        let awaits_first_report =
+            measured.evidence == Evidence::Incomplete && lag_at_report == Some(Duration::ZERO);
+        if awaits_first_report {
+            (lag, Evidence::Reported)
+        } else {
+            (lag, measured.evidence)
+        }
+    }
 
-        let interval = self.interval().unwrap_or(elapsed);
+    /// Whether the oldest entry that the follower lacks was written during a gap between the last sample and this one.
+    fn is_from_gap(&self, at: Duration, sample: &Sample) -> bool {
+        let Some(last) = self.last else {
+            return false;
+        };
+        let Some(interval) = self.interval() else {
+            return false;
+        };
+        let is_gap = at.saturating_sub(last.at) / GAP_INTERVALS > interval;
+        let leader_before_gap = last.applied.saturating_add(last.behind);
+        is_gap && sample.applied >= leader_before_gap
+    }
+
+    /// Whether the proven upper bound exceeds the measured lag by more than the accuracy of [`Lag::Exact`]: one and a
+    /// half intervals, or a quarter of the lag if that is more.
+    fn has_loose_bound(&self, started: Started, at: Duration, measured: &MeasuredLag) -> bool {
+        let Some(bound) = measured.at_most else {
+            return false;
+        };
+        let age = measured.lag.duration();
+        let interval = self.interval().unwrap_or(self.since_last_sample(at));
         let mut accuracy = interval.saturating_add(interval / 2).max(age / 4);
         if matches!(started, Started::After(_)) {
-            // The bound is one interval higher even if no response is late.
+            // Pushed positions may be as old as the previous push, which raises every bound by one interval.
             accuracy = accuracy.saturating_add(interval);
         }
-        let last_leader = self
-            .last
-            .map(|last| last.applied.saturating_add(last.behind));
-        let is_from_gap =
-            elapsed / 3 > interval && last_leader.is_some_and(|end| sample.applied >= end);
-        let uncertainty = measured.at_most.map(|bound| bound.saturating_sub(age));
-        let is_vague = is_from_gap || uncertainty > Some(accuracy);
-        let lag = match (measured.lag, held) {
-            (Lag::Exact(Duration::ZERO), _) if sample.behind() == 0 => measured.lag,
-            // The first report is still to come.
-            (Lag::AtLeast(_), Some(Duration::ZERO))
-                if measured.evidence == Evidence::Incomplete =>
-            {
-                return (Lag::AtLeast(Duration::ZERO), Evidence::Reported);
-            }
-            (Lag::AtLeast(_), Some(held)) => Lag::AtLeast(held),
-            (Lag::Exact(_), Some(held)) => Lag::Estimated(held),
-            (Lag::Exact(_), None) if is_vague => Lag::Estimated(age),
-            (lag, _) => lag,
-        };
-        (lag, measured.evidence)
+        bound.saturating_sub(age) > accuracy
+    }
+
+    /// The time from the last sample to `at`; [`Duration::MAX`] if there is none.
+    fn since_last_sample(&self, at: Duration) -> Duration {
+        self.last
+            .map_or(Duration::MAX, |last| at.saturating_sub(last.at))
     }
 
     /// Turns the lag into positions, as if the leader wrote one entry per microsecond.
@@ -237,10 +295,9 @@ impl FollowerTracker {
         lag: Duration,
         entries: u64,
     ) -> (Observation, LastSample) {
-        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         // The first position lies 35 years back, so that no lag reaches before it.
-        let leader = micros(at).saturating_add(1 << 50);
-        let applied = leader.saturating_sub(micros(lag));
+        let leader = microseconds(at).saturating_add(1 << 50);
+        let applied = leader.saturating_sub(microseconds(lag));
         self.rates.observe(at, leader, applied);
         self.report = None;
         let observation = Observation {
@@ -291,8 +348,8 @@ impl FollowerTracker {
         let applied_before = self.last.map(|last| last.applied);
         let is_still = observation.is_behind && applied_before == Some(observation.applied);
         let is_repeated = self.report.is_some_and(|report| {
-            let held = report.lag(observation.at, observation.report_interval);
-            report.at < observation.at && held.is_some()
+            let lag_at_report = report.lag(observation.at, observation.report_interval);
+            report.at < observation.at && lag_at_report.is_some()
         });
         match &mut self.trend {
             _ if observation.is_ahead => self.trend = None,
@@ -325,7 +382,8 @@ impl FollowerTracker {
         let states = AlertKind::ALL.iter().zip(&mut self.alerts);
         for ((&kind, state), report) in states.zip(&mut alerts) {
             let mut condition = condition(kind, &self.state, self.breach.is_predicted());
-            // A follower that returns stopped has not recovered. Its alert lasts until it replicates, or the stop alerts.
+            // A follower that returns stopped has not recovered. Its alert lasts until it replicates, or until the
+            // stop raises an alert.
             let is_inherited = self.state.stop == StopState::Inherited;
             if kind == AlertKind::NoData && state.is_critical() && is_inherited {
                 condition = Some(Level::Critical);
@@ -388,13 +446,19 @@ impl FollowerTracker {
 fn condition(kind: AlertKind, tracker: &StateTracker, is_breach_predicted: bool) -> Option<Level> {
     let state = tracker.state();
     let is_stop_tolerated = matches!(tracker.stop, StopState::Tolerated | StopState::Inherited);
-    let has = |condition| state.conditions.contains(condition);
+    let conditions = state.conditions;
     let level = match kind {
         AlertKind::Lag => state.level,
-        AlertKind::Stalled if has(Condition::Stalled) && !is_stop_tolerated => Level::Critical,
-        AlertKind::NoData if has(Condition::NoData) => Level::Critical,
-        AlertKind::FollowerAhead if has(Condition::FollowerAhead) => Level::Critical,
-        AlertKind::PredictedBreach if is_breach_predicted && !has(Condition::NoData) => {
+        AlertKind::Stalled if conditions.contains(Condition::Stalled) && !is_stop_tolerated => {
+            Level::Critical
+        }
+        AlertKind::NoData if conditions.contains(Condition::NoData) => Level::Critical,
+        AlertKind::FollowerAhead if conditions.contains(Condition::FollowerAhead) => {
+            Level::Critical
+        }
+        AlertKind::PredictedBreach
+            if is_breach_predicted && !conditions.contains(Condition::NoData) =>
+        {
             Level::Warning
         }
         _ => Level::Normal,
