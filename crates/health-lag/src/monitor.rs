@@ -8,7 +8,7 @@ pub(crate) mod status;
 pub(crate) mod tracker;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use health_core::integration::lock;
@@ -103,9 +103,11 @@ impl LagMonitor {
         leader: Option<&str>,
         now: Duration,
     ) -> Result<Follower, LagError> {
-        let validate = |name| validate_name(name, &self.shared.redaction);
-        let name = validate(name)?;
-        let leader = leader.map(validate).transpose()?;
+        let redaction = &self.shared.redaction;
+        let name = validate_name(name, redaction)?;
+        let leader = leader
+            .map(|leader| validate_name(leader, redaction))
+            .transpose()?;
         let mut registry = lock(&self.shared.registry);
         if registry.followers.contains_key(&name) {
             return Err(LagError::Taken(name.to_string()));
@@ -141,8 +143,10 @@ impl LagMonitor {
     }
 
     pub(crate) fn statuses_at(&self, now: Duration) -> Vec<FollowerStatus> {
-        let status = |follower: &Follower| follower.status_at(now);
-        self.followers().iter().filter_map(status).collect()
+        self.followers()
+            .iter()
+            .filter_map(|follower| follower.status_at(now))
+            .collect()
     }
 
     /// Summarizes all followers: how many are at each level, and the percentiles of their lags.
@@ -157,10 +161,9 @@ impl LagMonitor {
             })
         });
         let statistics = Statistics::count(states);
-        let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Statistics {
-            samples: count(&self.shared.samples),
-            level_changes: count(&self.shared.level_changes),
+            samples: self.shared.samples.load(Ordering::Relaxed),
+            level_changes: self.shared.level_changes.load(Ordering::Relaxed),
             alerts_dropped: self.shared.alerts().dropped,
             uptime: now,
             ..statistics

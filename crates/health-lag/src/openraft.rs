@@ -105,20 +105,21 @@ fn readings<NID: NodeId, N: Node>(
     }
     let leader = metrics.last_log_index;
     let epoch = metrics.current_term;
-    let others = replication.iter().filter(|(id, _)| **id != metrics.id);
-    let readings = others.fold(Readings::new(), |readings, (id, matched)| {
-        let silent = || SourceError::new("the follower has not responded to this leader yet");
-        let positions = leader.zip(matched.as_ref()).ok_or_else(silent);
-        let sample = positions.map(|(leader, matched)| {
-            Sample::new(leader, matched.index)
+    let mut readings = Readings::new();
+    for (id, matched) in replication.iter().filter(|(id, _)| **id != metrics.id) {
+        let sample = match (leader, matched) {
+            (Some(leader), Some(matched)) => Ok(Sample::new(leader, matched.index)
                 .epoch(epoch)
                 // Another leader may have taken writes since a quorum last confirmed this one.
                 .possible_lag(quorum.unwrap_or_default() + unchanged)
-                .waitable(false)
-        });
+                .waitable(false)),
+            _ => Err(SourceError::new(
+                "the follower has not responded to this leader yet",
+            )),
+        };
         let reading = FollowerReading::new(id.to_string(), sample);
-        readings.follower(reading.detail("leader", metrics.id.to_string()))
-    });
+        readings = readings.follower(reading.detail("leader", metrics.id.to_string()));
+    }
     Ok(match leader {
         Some(position) => readings.leader(position, epoch),
         None => readings,

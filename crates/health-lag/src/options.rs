@@ -157,8 +157,10 @@ impl LagOptions {
     pub fn or(self, fallback: Self) -> Self {
         let mut followers = fallback.followers;
         for (name, options) in self.followers {
-            let is_same = |other: &&String| valid_name(other) == valid_name(&name);
-            let same = followers.keys().find(is_same).cloned();
+            let same = followers
+                .keys()
+                .find(|other| valid_name(other) == valid_name(&name))
+                .cloned();
             let fallback = same.and_then(|other| followers.remove(&other));
             followers.insert(name, options.or(fallback.unwrap_or_default()));
         }

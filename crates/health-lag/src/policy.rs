@@ -53,21 +53,37 @@ impl LagPolicy {
     ) -> Result<HashMap<String, Arc<Self>>, String> {
         let mut policies = HashMap::new();
         for (name, options) in mem::take(&mut monitor.followers) {
-            let invalid = |problem: &str| format!("follower `{name}`: {problem}");
-            if !options.followers.is_empty() {
-                return Err(invalid("only the monitor has the option `followers`"));
-            }
-            let options = options.or(monitor.clone());
-            let mut policy = Self::new(&options).map_err(|problem| invalid(&problem))?;
-            if policy.warning > self.warning {
-                policy.delay = policy.warning;
-            }
+            let policy = self
+                .of_follower(options, &monitor)
+                .map_err(|problem| format!("follower `{name}`: {problem}"))?;
             let earlier = policies.insert(valid_name(&name), Arc::new(policy));
             if earlier.is_some() {
-                return Err(invalid("its options are set twice, in different spellings"));
+                return Err(format!(
+                    "follower `{name}`: its options are set twice, in different spellings"
+                ));
             }
         }
         Ok(policies)
+    }
+
+    /// The policy of a follower whose `options` override those of `monitor`.
+    fn of_follower(&self, options: LagOptions, monitor: &LagOptions) -> Result<Self, String> {
+        if !options.followers.is_empty() {
+            return Err("only the monitor has the option `followers`".to_owned());
+        }
+        let mut policy = Self::new(&options.or(monitor.clone()))?;
+        if policy.warning > self.warning {
+            policy.delay = policy.warning;
+        }
+        Ok(policy)
+    }
+
+    /// The critical limit if `backlog` has reached it, or else the warning limit if it has reached that.
+    pub(crate) fn backlog_limit_reached(&self, backlog: u64) -> Option<u64> {
+        [self.critical_backlog, self.warning_backlog]
+            .into_iter()
+            .flatten()
+            .find(|limit| backlog >= *limit)
     }
 
     /// Lags that differ by less than this count as equal in a forecast, in seconds.

@@ -125,9 +125,10 @@ impl Selection {
     }
 
     pub(crate) fn request_poll(&self, interval: Duration) {
-        let is_selected = |leader: &str| self.has_leader(Some(leader));
-        let shared = &self.monitor.shared;
-        shared.request_poll(is_selected, interval.max(FASTEST_POLL));
+        let interval = interval.max(FASTEST_POLL);
+        self.monitor
+            .shared
+            .request_poll(|leader| self.has_leader(Some(leader)), interval);
     }
 }
 

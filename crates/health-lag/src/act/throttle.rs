@@ -111,8 +111,10 @@ impl Throttle {
     pub async fn ready(&mut self) -> Result<(), WaitError> {
         self.end_batch();
         let Ok(start) = tokio::time::timeout(self.timeout, self.gate.admit()).await else {
-            let queued = || "other writers are ahead in the queue".to_owned();
-            return Err(WaitError::Timeout(self.reason().unwrap_or_else(queued)));
+            let reason = self
+                .reason()
+                .unwrap_or_else(|| "other writers are ahead in the queue".to_owned());
+            return Err(WaitError::Timeout(reason));
         };
         self.batch_start = Some(start?);
         Ok(())
@@ -243,10 +245,12 @@ impl Gate {
             }
         }
         if snapshots.is_empty() && reason.is_none() {
-            let is_silent = |source: &PollState| source.is_inactive || source.error.is_some();
+            let has_working_source = sources
+                .iter()
+                .any(|(_, source)| !source.is_inactive && source.error.is_none());
             if sources.is_empty() {
                 reason = Some("there is no follower and no source".to_owned());
-            } else if sources.iter().all(|(_, source)| is_silent(source)) {
+            } else if !has_working_source {
                 reason = Some("there is no follower".to_owned());
             } else if !mem::replace(&mut state.has_warned_of_no_followers, true) {
                 tracing::warn!("writes are not throttled, because the leader has no followers");
@@ -281,8 +285,9 @@ impl Gate {
                     behind: if last.has_positions { last.behind } else { 0 },
                     epoch: last.epoch,
                 };
-                let new = || Window::new(self.limit, progress, state.written, now);
-                let mut window = earlier.remove(follower.name()).unwrap_or_else(new);
+                let mut window = earlier
+                    .remove(follower.name())
+                    .unwrap_or_else(|| Window::new(self.limit, progress, state.written, now));
                 window.observe(progress, state.written, now);
                 state.windows.insert(Arc::clone(&status.follower), window);
             }
@@ -325,7 +330,6 @@ impl Gate {
     /// The reason to wait if the source may have followers that the monitor does not know.
     fn source_problem(&self, leader: &str, state: &PollState) -> Result<Option<String>, WaitError> {
         let server = state.server(leader);
-        let describe = |problem: &str| format!("source of {server}: {problem}");
         // A failed poll is the error of each known follower. An excluded follower does not count.
         let unassigned = state.error.as_ref().filter(|_| state.followers.is_empty());
         let of_followers = state.followers.iter().filter_map(|(name, reading)| {
@@ -334,7 +338,8 @@ impl Gate {
         });
         let mut errors = of_followers.chain(unassigned);
         if let Some(error) = errors.find(|error| error.is_permanent()) {
-            return Err(WaitError::Source(describe(error.message())));
+            let problem = error.message();
+            return Err(WaitError::Source(format!("source of {server}: {problem}")));
         }
         let problem = match (unassigned, &state.shortage) {
             (Some(error), _) => error.message(),
@@ -343,7 +348,7 @@ impl Gate {
             (None, Some((_, shortage))) => shortage,
             (None, None) => return Ok(None),
         };
-        Ok(Some(describe(problem)))
+        Ok(Some(format!("source of {server}: {problem}")))
     }
 }
 

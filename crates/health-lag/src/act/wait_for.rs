@@ -99,17 +99,22 @@ impl Follower {
             if lifecycle == Lifecycle::Stopped {
                 return Err(WaitError::Shutdown);
             }
-            let is_own = |leader: &str| self.leader() == Some(leader);
             reason = self
                 .reason_to_wait(&mut position, timeout)
-                .inspect_err(|_| self.shared.request_poll(is_own, RECOVERY_POLL))?;
+                .inspect_err(|_| self.request_poll(RECOVERY_POLL))?;
             if reason.is_some() {
-                self.shared.request_poll(is_own, FASTEST_POLL);
+                self.request_poll(FASTEST_POLL);
             }
             Ok(reason.is_none())
         });
         let result = tokio::time::timeout(timeout, applied).await;
         result.unwrap_or_else(|_| Err(WaitError::Timeout(reason.unwrap_or_default())))
+    }
+
+    /// Asks the sources of this follower's leader to poll within `interval`.
+    fn request_poll(&self, interval: Duration) {
+        self.shared
+            .request_poll(|leader| self.leader() == Some(leader), interval);
     }
 
     /// The error while the follower is not registered. It may return for as long as its leader is polled.
@@ -134,25 +139,18 @@ impl Follower {
         let name = self.name();
         let report_interval = last.map(|last| last.report_interval).unwrap_or_default();
         let patience = timeout.max(report_interval.saturating_add(GRACE));
-        let wait = |reason| {
-            if is_unavailable(&status, patience) {
-                Err(WaitError::Unavailable(reason))
-            } else {
-                Ok(Some(reason))
-            }
-        };
         // A follower that does not respond may restart at an earlier position. One that is ahead has diverged.
         let is_trusted = status.source_error.is_none()
             && status.evidence != Some(Evidence::Copying)
-            && !status.conditions.contains(Condition::NoData)
-            && !status.conditions.contains(Condition::FollowerAhead);
+            && !status.has(Condition::NoData)
+            && !status.has(Condition::FollowerAhead);
         let Some(last) = last.filter(|_| is_trusted) else {
-            return wait(status.to_string());
+            return wait_if_available(&status, patience, status.to_string());
         };
         let Some(visible) = last.visible else {
             // The position of a stopped follower may become known again.
             if status.stopped {
-                return wait(status.to_string());
+                return wait_if_available(&status, patience, status.to_string());
             }
             return Err(WaitError::NoPositions(status.follower));
         };
@@ -168,20 +166,33 @@ impl Follower {
             return Ok(None);
         }
         let state = status.explain();
-        wait(format!("{name} has applied {visible} of {wanted}; {state}"))
+        let reason = format!("{name} has applied {visible} of {wanted}; {state}");
+        wait_if_available(&status, patience, reason)
+    }
+}
+
+/// Returns `reason` as the reason to wait, or as an error if waiting is futile.
+fn wait_if_available(
+    status: &FollowerStatus,
+    patience: Duration,
+    reason: String,
+) -> Result<Option<String>, WaitError> {
+    if is_unavailable(status, patience) {
+        Err(WaitError::Unavailable(reason))
+    } else {
+        Ok(Some(reason))
     }
 }
 
 /// Whether the follower is unlikely to apply anything soon. It may stand still for `patience`.
 fn is_unavailable(status: &FollowerStatus, patience: Duration) -> bool {
-    let has = |condition| status.conditions.contains(condition);
     // Only samples show a standstill; the time since the last one does not.
     let no_progress = status.no_progress.unwrap_or_default();
     let standstill = no_progress.saturating_sub(status.silence);
-    has(Condition::Stalled)
+    status.has(Condition::Stalled)
         || status.is_stuck
-        || has(Condition::NoData)
-        || (has(Condition::FollowerAhead) && status.lasted >= GRACE)
+        || status.has(Condition::NoData)
+        || (status.has(Condition::FollowerAhead) && status.lasted >= GRACE)
         || (status.source_error.is_some() && status.silence >= GRACE)
         || standstill >= patience
 }

@@ -56,14 +56,9 @@ impl Level {
 
     /// The level of a lag and a backlog, with the limits multiplied by `factor`.
     fn of(observation: &Observation, policy: &LagPolicy, factor: f64) -> Self {
-        let reaches = |lag: Duration, backlog: Option<u64>| {
-            observation.lag.duration() >= lag.mul_f64(factor)
-                || backlog
-                    .is_some_and(|limit| to_f64(observation.backlog) >= to_f64(limit) * factor)
-        };
-        if reaches(policy.critical, policy.critical_backlog) {
+        if observation.reaches(policy.critical, policy.critical_backlog, factor) {
             Self::Critical
-        } else if reaches(policy.warning, policy.warning_backlog) {
+        } else if observation.reaches(policy.warning, policy.warning_backlog, factor) {
             Self::Warning
         } else {
             Self::Normal
@@ -186,6 +181,14 @@ pub(crate) struct Observation {
     pub(crate) reset: bool,
 }
 
+impl Observation {
+    /// Whether the lag or the backlog has reached its limit, multiplied by `factor`.
+    fn reaches(&self, lag_limit: Duration, backlog_limit: Option<u64>, factor: f64) -> bool {
+        self.lag.duration() >= lag_limit.mul_f64(factor)
+            || backlog_limit.is_some_and(|limit| to_f64(self.backlog) >= to_f64(limit) * factor)
+    }
+}
+
 /// Keeps the state of one follower.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StateTracker {
@@ -261,13 +264,19 @@ impl StateTracker {
             }
             level => reached.max(level),
         };
-        let elapsed = |since| observation.at.saturating_sub(since);
-        let lasts = |time| self.no_progress.map(elapsed) >= Some(time);
-        self.is_stuck = observation.lag.duration() >= policy.delay
-            && lasts(policy.stalled.unwrap_or(STUCK_TIME))
-            && interval.is_none_or(|interval| lasts(interval.saturating_mul(MISSED_INTERVALS)))
-            && lasts(observation.report_interval.saturating_mul(MISSED_REPORTS));
-        let is_stalled = self.is_stuck && lasts(policy.stalled.unwrap_or(policy.critical));
+        let stuck_after = policy
+            .stalled
+            .unwrap_or(STUCK_TIME)
+            .max(
+                interval
+                    .unwrap_or_default()
+                    .saturating_mul(MISSED_INTERVALS),
+            )
+            .max(observation.report_interval.saturating_mul(MISSED_REPORTS));
+        let stalled_after = policy.stalled.unwrap_or(policy.critical);
+        self.is_stuck =
+            observation.lag.duration() >= policy.delay && self.has_no_progress_for(stuck_after);
+        let is_stalled = self.is_stuck && self.has_no_progress_for(stalled_after);
         let tolerance = tolerance(interval.unwrap_or_default(), policy);
         let stop = self
             .stops
@@ -286,6 +295,12 @@ impl StateTracker {
             conditions.set(Condition::Reset, false);
         }
         self.set(FollowerState { level, conditions }, observation.at);
+    }
+
+    /// Whether, at the last sample, the follower had been behind and without progress for `time`.
+    fn has_no_progress_for(&self, time: Duration) -> bool {
+        self.no_progress
+            .is_some_and(|since| self.last_sample.saturating_sub(since) >= time)
     }
 
     fn observe_progress(&mut self, observation: &Observation, is_first: bool) {

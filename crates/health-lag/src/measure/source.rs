@@ -216,11 +216,12 @@ impl FollowerReading {
 
     /// Removes credentials from the texts, and truncates them.
     pub(crate) fn redacted(self, redaction: &Redaction) -> Self {
-        let shorten = |remark: String| redact(redaction, &remark, MAX_MESSAGE);
         Self {
             follower: redaction.line(&self.follower),
             sample: self.sample.map_err(|error| error.redacted(redaction)),
-            remark: self.remark.map(shorten),
+            remark: self
+                .remark
+                .map(|remark| redact(redaction, &remark, MAX_MESSAGE)),
             ..self
         }
     }

@@ -50,6 +50,11 @@ impl Point {
     }
 }
 
+/// The time from `at`, in nanoseconds, until `now`.
+fn age(at: u64, now: Duration) -> Duration {
+    Duration::from_nanos(nanoseconds(now).saturating_sub(at))
+}
+
 /// The positions of one leader over time.
 #[derive(Debug, Default)]
 pub(crate) struct PositionTimeline {
@@ -92,8 +97,6 @@ impl PositionTimeline {
     /// The age of the oldest entry after `applied`: how long ago the leader was still there. Before
     /// the first observation only a lower bound is known.
     pub(crate) fn lag(&self, applied: u64, now: Duration) -> Lag {
-        let now = nanoseconds(now);
-        let age = |at: u64| Duration::from_nanos(now.saturating_sub(at));
         let (Some(oldest), Some(newest)) = (self.points.first(), self.points.last()) else {
             return Lag::AtLeast(Duration::ZERO);
         };
@@ -103,10 +106,10 @@ impl PositionTimeline {
         let next = self
             .points
             .partition_point(|point| point.position <= applied);
-        let mut around = self.points.iter().skip(next.saturating_sub(1));
-        match (next, around.next(), around.next()) {
-            (1.., Some(from), Some(to)) => Lag::Exact(age(from.time_at(applied, to))),
-            _ => Lag::AtLeast(age(oldest.at)),
+        let before = next.checked_sub(1).and_then(|index| self.points.get(index));
+        match (before, self.points.get(next)) {
+            (Some(from), Some(to)) => Lag::Exact(age(from.time_at(applied, to), now)),
+            _ => Lag::AtLeast(age(oldest.at, now)),
         }
     }
 

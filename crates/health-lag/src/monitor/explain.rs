@@ -37,6 +37,19 @@ impl fmt::Display for DisplayDuration {
     }
 }
 
+fn whole_seconds(time: Duration) -> Duration {
+    Duration::from_secs_f64(time.as_secs_f64().round())
+}
+
+/// Displays a predicted time, from 10 s on without a fraction.
+fn display_rounded(time: Duration) -> DisplayDuration {
+    if time < Duration::from_secs(10) {
+        DisplayDuration(time)
+    } else {
+        DisplayDuration(whole_seconds(time))
+    }
+}
+
 /// A crossing that lies ahead: `in 29 s (22–41 s)`.
 fn ahead(crossing: Crossing) -> Option<String> {
     let Crossing::In {
@@ -47,23 +60,25 @@ fn ahead(crossing: Crossing) -> Option<String> {
     else {
         return None;
     };
-    let whole = |time: Duration| Duration::from_secs_f64(time.as_secs_f64().round());
-    let round = |time: Duration| {
-        let is_short = time < Duration::from_secs(10);
-        DisplayDuration(if is_short { time } else { whole(time) })
-    };
     let range = match latest {
         Some(latest) if latest < Duration::from_secs(10 * 60) => {
-            match (whole(earliest).as_secs(), whole(latest).as_secs()) {
-                (from, to) if from == to => String::new(),
-                (from, to) => format!(" ({from}–{to} s)"),
+            let from = whole_seconds(earliest).as_secs();
+            let to = whole_seconds(latest).as_secs();
+            if from == to {
+                String::new()
+            } else {
+                format!(" ({from}–{to} s)")
             }
         }
-        Some(latest) => format!(" ({} to {})", round(earliest), DisplayDuration(latest)),
-        None if whole(earliest) >= whole(likely) => String::new(),
-        None => format!(" ({} at the earliest)", round(earliest)),
+        Some(latest) => format!(
+            " ({} to {})",
+            display_rounded(earliest),
+            DisplayDuration(latest)
+        ),
+        None if whole_seconds(earliest) >= whole_seconds(likely) => String::new(),
+        None => format!(" ({} at the earliest)", display_rounded(earliest)),
     };
-    Some(format!("in {}{range}", round(likely)))
+    Some(format!("in {}{range}", display_rounded(likely)))
 }
 
 impl FollowerStatus {
@@ -72,10 +87,9 @@ impl FollowerStatus {
     /// A typical result is `lag 12.3 s, growing 0.61 s/s, predicted 48.9 s in 60 s, reaches 30 s in 29 s (22–41 s)`.
     /// `Display` prints the same after the follower's name.
     pub fn explain(&self) -> String {
-        let has = |condition| self.conditions.contains(condition);
         let because = self.because();
         let silence = DisplayDuration(self.silence);
-        if self.samples == 0 && has(Condition::NoData) {
+        if self.samples == 0 && self.has(Condition::NoData) {
             return format!("no sample yet after {silence}{because}");
         } else if self.samples == 0 {
             return format!("no sample yet{because}");
@@ -84,15 +98,15 @@ impl FollowerStatus {
         let quiet = DisplayDuration(self.no_progress.unwrap_or_default());
         if self.stopped {
             words.push("stopped".to_owned());
-        } else if has(Condition::Stalled) {
+        } else if self.has(Condition::Stalled) {
             words.push(format!("stalled for {quiet}"));
         } else if self.is_stuck {
             words.push(format!("no progress for {quiet}"));
         }
-        if has(Condition::FollowerAhead) {
+        if self.has(Condition::FollowerAhead) {
             words.push("ahead of its leader".to_owned());
         }
-        if has(Condition::Reset) {
+        if self.has(Condition::Reset) {
             words.push("reset".to_owned());
         }
         words.extend(self.lag.map(|lag| match lag {
@@ -141,10 +155,11 @@ impl FollowerStatus {
     /// The known cause of a problem, in parentheses; empty if there is none.
     fn because(&self) -> String {
         let is_blocked = self.is_stuck && !self.stopped && self.not_received == Some(0);
-        let blocked = "it receives the log but does not apply it";
-        let reported = self.source_error.as_deref().or(self.remark.as_deref());
-        let cause = reported.or(is_blocked.then_some(blocked));
-        cause.map_or_else(String::new, |cause| format!(" ({cause})"))
+        match self.source_error.as_deref().or(self.remark.as_deref()) {
+            Some(cause) => format!(" ({cause})"),
+            None if is_blocked => " (it receives the log but does not apply it)".to_owned(),
+            None => String::new(),
+        }
     }
 
     fn trend(&self) -> Vec<String> {
@@ -155,7 +170,8 @@ impl FollowerStatus {
         } else if growth >= STEADY_GROWTH {
             words.push(format!("growing {growth:.2} s/s"));
             if let Some(predicted) = self.predicted {
-                let [lag, horizon] = [predicted.lag, predicted.horizon].map(DisplayDuration);
+                let lag = DisplayDuration(predicted.lag);
+                let horizon = DisplayDuration(predicted.horizon);
                 words.push(format!("predicted {lag} in {horizon}"));
             }
         }
@@ -224,9 +240,9 @@ fn over_limit(level: Level, status: &FollowerStatus, policy: &LagPolicy) -> Stri
 
 /// Whether an alert ends only because the follower now has a worse problem.
 pub(crate) fn is_superseded(kind: AlertKind, status: &FollowerStatus) -> bool {
-    let has = |condition| status.conditions.contains(condition);
-    let is_worse =
-        status.level == Level::Critical || has(Condition::NoData) || has(Condition::FollowerAhead);
+    let is_worse = status.level == Level::Critical
+        || status.has(Condition::NoData)
+        || status.has(Condition::FollowerAhead);
     match kind {
         AlertKind::PredictedBreach => is_worse,
         AlertKind::NoData => status.stopped,

@@ -80,16 +80,18 @@ impl Statistics {
             lags.extend(lag);
         }
         lags.sort_unstable();
-        let percentile = |percent: usize| {
-            let rank = (lags.len() * percent).div_ceil(100);
-            lags.get(rank.checked_sub(1)?).copied()
-        };
-        statistics.p50 = percentile(50);
-        statistics.p99 = percentile(99);
-        statistics.max = percentile(100);
+        statistics.p50 = percentile(&lags, 50);
+        statistics.p99 = percentile(&lags, 99);
+        statistics.max = lags.last().copied();
         let sum = lags.iter().copied().reduce(Duration::saturating_add);
         let count = u32::try_from(lags.len()).ok();
         statistics.mean = sum.zip(count).map(|(sum, count)| sum / count);
         statistics
     }
+}
+
+/// A percentile by the nearest-rank method; `None` if there are no values.
+fn percentile(sorted: &[Duration], percent: usize) -> Option<Duration> {
+    let rank = (sorted.len() * percent).div_ceil(100);
+    sorted.get(rank.checked_sub(1)?).copied()
 }

@@ -119,30 +119,31 @@ impl FollowerStatus {
         let state = tracker.state.state();
         let last = tracker.last;
         let rates = tracker.rates();
-        let since = |at: Duration| now.saturating_sub(at);
         let backlog = last.map(|last| last.backlog);
-        let reached = |limit: Option<u64>| limit.filter(|_| backlog >= limit);
         let mut status = Self {
             follower: Arc::clone(follower),
             leader: leader.cloned(),
             level: state.level,
             conditions: state.conditions,
-            lasted: since(tracker.state.since()),
+            lasted: now.saturating_sub(tracker.state.since()),
             lag: tracker.lag(),
             lag_at_most: None,
             predicted: tracker.trend().map(|trend| trend.forecast(policy.horizon)),
             evidence: last.map(|last| last.evidence),
             stopped: last.is_some_and(|last| last.is_stopped),
             backlog,
-            backlog_limit: reached(policy.critical_backlog).or(reached(policy.warning_backlog)),
+            backlog_limit: backlog.and_then(|backlog| policy.backlog_limit_reached(backlog)),
             behind: last.map(|last| last.behind),
             not_received: last.and_then(|last| last.not_received),
             leader_per_second: rates.map(|rates| rates.leader_per_second),
             applied_per_second: rates.map(|rates| rates.applied_per_second),
             growth: tracker.trend().map(Trend::growth),
-            no_progress: tracker.state.no_progress().map(since),
-            last_sample_age: last.map(|last| since(last.at)),
-            silence: since(tracker.state.last_sample()),
+            no_progress: tracker
+                .state
+                .no_progress()
+                .map(|since| now.saturating_sub(since)),
+            last_sample_age: last.map(|last| now.saturating_sub(last.at)),
+            silence: now.saturating_sub(tracker.state.last_sample()),
             source_error: tracker.source_error.clone(),
             remark: tracker.remark.clone(),
             warning: policy.warning,
@@ -190,11 +191,15 @@ impl FollowerStatus {
     /// Returns whether the last sample is out of date, because the source has failed since or samples are missing. The
     /// lag and the prediction are then the last known ones. Use it to mark them in a report.
     pub fn is_stale(&self) -> bool {
-        self.conditions.contains(Condition::NoData) || self.source_error.is_some()
+        self.has(Condition::NoData) || self.source_error.is_some()
     }
 
     /// Returns the lag or its lower bound, for display. The result is `None` whenever [`lag`](Self::lag) is.
     pub fn lag_duration(&self) -> Option<Duration> {
         self.lag.map(Lag::duration)
+    }
+
+    pub(crate) fn has(&self, condition: Condition) -> bool {
+        self.conditions.contains(condition)
     }
 }

@@ -82,9 +82,9 @@ pub(crate) fn worst_first(mut statuses: Vec<FollowerStatus>) -> Vec<FollowerStat
 
 /// What the status of a follower means for the health of the node.
 pub(crate) fn health_status(status: &FollowerStatus) -> Status {
-    let has = |condition| status.conditions.contains(condition);
-    let is_stalled = has(Condition::Stalled) && status.stop != StopState::Tolerated;
-    let is_broken = is_stalled || has(Condition::NoData) || has(Condition::FollowerAhead);
+    let is_stalled = status.has(Condition::Stalled) && status.stop != StopState::Tolerated;
+    let is_broken =
+        is_stalled || status.has(Condition::NoData) || status.has(Condition::FollowerAhead);
     if status.lag.is_none() || status.level == Level::Critical || is_broken {
         return Status::Unhealthy;
     }
@@ -97,8 +97,9 @@ pub(crate) fn health_status(status: &FollowerStatus) -> Status {
 
 fn outcome(sources: &[FailingSource], followers: &[FollowerStatus]) -> Outcome {
     let source = sources.iter().max_by_key(|source| source.status);
-    let severity = |status: &&FollowerStatus| (health_status(status), status.lag_duration());
-    let follower = followers.iter().max_by_key(severity);
+    let follower = followers
+        .iter()
+        .max_by_key(|status| (health_status(status), status.lag_duration()));
     let (status, worst) = match (source, follower) {
         // A failing source is the reason why its followers have no data.
         (Some(source), _) if Some(source.status) >= follower.map(health_status) => (

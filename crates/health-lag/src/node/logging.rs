@@ -107,6 +107,7 @@ impl FailureLog {
         if let Some(failure) = &state.error {
             let private = failure.error().map(ToString::to_string);
             let error = private.map(|text| redaction.line(&text));
+            // Printed once if the message quotes the underlying error.
             let error = error.filter(|text| !failure.message().contains(text));
             // A source that has worked may recover. If it does not, a critical alert follows.
             if failure.is_permanent() || state.succeeded_at.is_none() {

@@ -27,7 +27,7 @@ pub(crate) fn metrics(monitor: &LagMonitor) -> Vec<Metric> {
 
 /// The lag, unless the follower has no data.
 fn current_lag(status: &FollowerStatus) -> Option<Duration> {
-    let has_data = !status.conditions.contains(Condition::NoData);
+    let has_data = !status.has(Condition::NoData);
     status.lag_duration().filter(|_| has_data)
 }
 
@@ -40,16 +40,23 @@ fn breach_in(status: &FollowerStatus) -> Option<f64> {
     })
 }
 
+/// A gauge with a series for each follower that has a `value`.
+fn follower_gauge(
+    statuses: &[FollowerStatus],
+    name: &'static str,
+    help: &'static str,
+    value: fn(&FollowerStatus) -> Option<f64>,
+) -> Metric {
+    let series = statuses
+        .iter()
+        .filter_map(|status| Some(([&*status.follower], value(status)?)));
+    Metric::gauge(name, help).series(["follower"], series)
+}
+
 fn followers(statuses: &[FollowerStatus]) -> Vec<Metric> {
-    let gauge = |name, help, value: fn(&FollowerStatus) -> Option<f64>| {
-        let series = statuses
-            .iter()
-            .filter_map(|status| Some(([&*status.follower], value(status)?)));
-        Metric::gauge(name, help).series(["follower"], series)
-    };
     let conditions = statuses.iter().flat_map(|status| {
         Condition::ALL.iter().map(|&condition| {
-            let holds = status.conditions.contains(condition);
+            let holds = status.has(condition);
             ([&*status.follower, condition.as_str()], f64::from(holds))
         })
     });
@@ -63,32 +70,38 @@ fn followers(statuses: &[FollowerStatus]) -> Vec<Metric> {
         Some(bounds.map(|(bound, lag)| ([&*status.follower, bound], lag.as_secs_f64())))
     });
     vec![
-        gauge(
+        follower_gauge(
+            statuses,
             "health_lag_seconds",
             "The lag at the last sample.",
             |status| Some(current_lag(status)?.as_secs_f64()),
         ),
-        gauge(
+        follower_gauge(
+            statuses,
             "health_lag_behind",
             "Positions or entries not applied yet.",
             |status| status.behind.map(to_f64),
         ),
-        gauge(
+        follower_gauge(
+            statuses,
             "health_lag_level",
             "0 normal, 1 warning, 2 critical.",
             |status| Some(f64::from(status.level as u8)),
         ),
-        gauge(
+        follower_gauge(
+            statuses,
             "health_lag_last_sample_age_seconds",
             "How old the last sample is.",
             |status| Some(status.last_sample_age?.as_secs_f64()),
         ),
-        gauge(
+        follower_gauge(
+            statuses,
             "health_lag_breach_predicted",
             "1 while a breach of the critical limit is predicted.",
             |status| Some((status.breach_predicted && current_lag(status).is_some()).into()),
         ),
-        gauge(
+        follower_gauge(
+            statuses,
             "health_lag_breach_in_seconds",
             "The time until the lag is critical, at the current rate.",
             breach_in,

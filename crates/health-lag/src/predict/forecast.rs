@@ -225,14 +225,18 @@ impl Trend {
         } else {
             self.line.error_at(self.time + ahead, self.tolerance)
         };
-        // A lag is never negative, and grows by one second per second at most.
-        let possible = |lag: f64| duration(lag.clamp(0.0, self.lag + ahead));
         Forecast {
             horizon,
-            lag: possible(expected),
-            lower: possible(expected - INTERVAL_HALF_WIDTH * error),
-            upper: possible(expected + INTERVAL_HALF_WIDTH * error),
+            lag: self.clamp_lag(expected, ahead),
+            lower: self.clamp_lag(expected - INTERVAL_HALF_WIDTH * error, ahead),
+            upper: self.clamp_lag(expected + INTERVAL_HALF_WIDTH * error, ahead),
         }
+    }
+
+    /// Limits a `lag` that is predicted `ahead` seconds from now. A lag is never negative, and grows by one second per
+    /// second at most.
+    fn clamp_lag(&self, lag: f64, ahead: f64) -> Duration {
+        duration(lag.clamp(0.0, self.lag + ahead))
     }
 
     /// When a growing lag reaches `limit`.
@@ -258,12 +262,12 @@ impl Trend {
         if rate <= SIGNIFICANT * error {
             return Crossing::Never;
         }
-        let after = |rate: f64| duration(distance / rate);
-        let slowest = rate - INTERVAL_HALF_WIDTH * error;
+        let upper_rate = (rate + INTERVAL_HALF_WIDTH * error).min(fastest);
+        let lower_rate = rate - INTERVAL_HALF_WIDTH * error;
         Crossing::In {
-            earliest: after((rate + INTERVAL_HALF_WIDTH * error).min(fastest)),
-            likely: after(rate),
-            latest: (slowest > 0.0).then(|| after(slowest)),
+            earliest: duration(distance / upper_rate),
+            likely: duration(distance / rate),
+            latest: (lower_rate > 0.0).then(|| duration(distance / lower_rate)),
         }
     }
 }

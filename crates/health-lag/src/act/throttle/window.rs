@@ -57,15 +57,14 @@ pub(super) struct Window {
 impl Window {
     /// A window for one batch. `written` is the number of batches that have ended so far.
     pub(super) fn new(limit: Duration, progress: Progress, written: u64, now: Duration) -> Self {
-        let history = |value| History::new(limit, progress.at, value);
         Self {
             limit,
             created: now,
             last: progress,
             origin: progress.applied,
-            written_batches: history(to_f64(written)),
-            applied_batches: history(to_f64(written)),
-            applied_positions: history(0.0),
+            written_batches: History::new(limit, progress.at, to_f64(written)),
+            applied_batches: History::new(limit, progress.at, to_f64(written)),
+            applied_positions: History::new(limit, progress.at, 0.0),
             batches: 0.0,
             positions: 0.0,
             delays: [Duration::ZERO; 2],
@@ -141,13 +140,15 @@ impl History {
     }
 
     fn push(&mut self, at: Duration, value: f64) {
-        let age = |point: &(Duration, f64)| at.saturating_sub(point.0);
-        let second_newest = self.points.iter().nth_back(1);
-        if second_newest.is_some_and(|point| age(point) < self.span / RESOLUTION) {
+        if let Some(&(second_newest, _)) = self.points.iter().nth_back(1)
+            && at.saturating_sub(second_newest) < self.span / RESOLUTION
+        {
             self.points.pop_back();
         }
         self.points.push_back((at, value));
-        while self.points.get(1).map(age) > Some(self.span) {
+        while let Some(&(second_oldest, _)) = self.points.get(1)
+            && at.saturating_sub(second_oldest) > self.span
+        {
             self.points.pop_front();
         }
     }

@@ -135,12 +135,18 @@ impl PolledFollowers {
     fn register(&self, name: &str) -> Result<Follower, LagError> {
         let name = self.monitored_name(name);
         let registered = self.monitor.follower(&name);
-        let is_taken = |known: &PolledFollower| known.follower.name() == name;
         match registered.filter(|follower| follower.leader() == Some(&self.leader)) {
-            Some(_) if self.known.values().any(is_taken) => Err(LagError::Taken(name)),
+            Some(_) if self.is_polled(&name) => Err(LagError::Taken(name)),
             Some(follower) => Ok(follower),
             None => self.monitor.register_follower_of(&name, &self.leader),
         }
+    }
+
+    /// Whether this source already feeds the follower that the monitor calls `name`.
+    fn is_polled(&self, name: &str) -> bool {
+        self.known
+            .values()
+            .any(|known| known.follower.name() == name)
     }
 
     /// Removes the followers from the monitor, and resolves all alerts.
@@ -376,8 +382,10 @@ fn worst(name: &str, readings: Vec<FollowerReading>) -> FollowerReading {
         let sample = reading.sample.as_ref().ok();
         sample.map(|sample| (!sample.stopped, sample.applied))
     });
-    let error = || SourceError::new("its leader does not list it");
-    worst.unwrap_or_else(|| FollowerReading::new(name, Err(error())))
+    worst.unwrap_or_else(|| {
+        let error = SourceError::new("its leader does not list it");
+        FollowerReading::new(name, Err(error))
+    })
 }
 
 #[cfg(test)]
