@@ -37,52 +37,85 @@ impl Failure<'_> {
         if !self.has_passed {
             return None;
         }
-        let is_ready = self.kept_ready.is_some();
         // Peers that restart are no evidence of a shared outage. Without the store, their successors stay unseen.
-        let is_stopping = |other: &Observed<'_>| other.member.status == CheckStatus::Stopping;
-        let restarts = |other: &Observed<'_>| {
-            is_stopping(other) || !other.is_silent && !other.member.is_running()
-        };
-        let fails_too =
-            |other: &Observed<'_>| !is_stopping(other) && other.member.fails(self.check);
-        if !is_ready && others.iter().any(restarts) && !others.iter().any(fails_too) {
+        if !self.is_ready() && others.iter().any(is_restarting) && !self.is_shared(others) {
             return None;
         }
-        // Leaving the service needs fresh evidence. Staying out of it does not.
-        let is_seen = |other: &Observed<'_>| {
-            if is_ready {
-                other.is_fresh
-            } else {
-                !other.is_silent
-            }
-        };
-        let is_unavailable = |other: &Observed<'_>| {
-            other.member.fails(self.check)
-                || other.member.maintenance.is_some()
-                || other.is_silent && !other.member.ready
-        };
-        // Only the store can show that the cluster has shrunk.
-        let counts_all = !is_ready && source == Source::Peers;
+        if !others.iter().any(|other| self.sees(other)) {
+            return Some(KeptReady::Isolated);
+        }
+
+        // Both counts include this member.
+        let mut members = 1;
+        let mut unavailable = 1;
         // Members that start or stop do not count, so a deployment does not enlarge the budget.
-        let running = || others.iter().filter(|other| other.member.is_running());
-        let members = 1 + running()
-            .filter(|other| counts_all || is_seen(other) || is_unavailable(other))
-            .count();
-        let unavailable = 1 + running().filter(|other| is_unavailable(other)).count();
+        for other in others.iter().filter(|other| other.member.is_running()) {
+            if self.is_unavailable(other) {
+                members += 1;
+                unavailable += 1;
+            } else if self.counts(other, source) {
+                members += 1;
+            }
+        }
         let allowed = self.budget.of(members);
-        let is_healthy = |other: &Observed<'_>| {
-            (counts_all || is_seen(other)) && other.member.fitness() == Fitness::Ready
-        };
-        if !others.iter().any(is_seen) {
-            Some(KeptReady::Isolated)
-        } else if unavailable > allowed {
-            Some(KeptReady::over_budget(unavailable, members, allowed))
-        } else if !others.iter().any(is_healthy) {
-            Some(KeptReady::NoHealthyMember)
+        if unavailable > allowed {
+            return Some(KeptReady::over_budget(unavailable, members, allowed));
+        }
+        if !others.iter().any(|other| self.is_healthy(other, source)) {
+            return Some(KeptReady::NoHealthyMember);
+        }
+        None
+    }
+
+    /// Whether this member is still ready despite the failure.
+    fn is_ready(&self) -> bool {
+        self.kept_ready.is_some()
+    }
+
+    /// Whether the check also fails on another member that is not stopping.
+    fn is_shared(&self, others: &[Observed<'_>]) -> bool {
+        others
+            .iter()
+            .any(|other| !is_stopping(other) && other.member.fails(self.check))
+    }
+
+    /// Whether the state of `other` is recent enough. Becoming unready needs a fresh heartbeat, whereas staying unready
+    /// only needs a member that is not silent.
+    fn sees(&self, other: &Observed<'_>) -> bool {
+        if self.is_ready() {
+            other.is_fresh
         } else {
-            None
+            !other.is_silent
         }
     }
+
+    /// Whether `other` still counts as a member of the cluster.
+    fn counts(&self, other: &Observed<'_>, source: Source) -> bool {
+        // Only the store can show an unready member that the cluster has shrunk.
+        let counts_all = !self.is_ready() && source == Source::Peers;
+        counts_all || self.sees(other)
+    }
+
+    /// Whether `other` uses up a part of the budget.
+    fn is_unavailable(&self, other: &Observed<'_>) -> bool {
+        other.member.fails(self.check)
+            || other.member.maintenance.is_some()
+            || (other.is_silent && !other.member.ready)
+    }
+
+    /// Whether `other` could take this member's traffic.
+    fn is_healthy(&self, other: &Observed<'_>, source: Source) -> bool {
+        self.counts(other, source) && other.member.fitness() == Fitness::Ready
+    }
+}
+
+fn is_stopping(other: &Observed<'_>) -> bool {
+    other.member.status == CheckStatus::Stopping
+}
+
+/// Whether `other` is stopping, or is starting and not silent.
+fn is_restarting(other: &Observed<'_>) -> bool {
+    is_stopping(other) || (other.member.status == CheckStatus::Starting && !other.is_silent)
 }
 
 #[cfg(test)]

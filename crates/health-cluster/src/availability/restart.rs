@@ -1,6 +1,6 @@
 //! Decides whether a member may restart after a critical failure. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use health_core::model::Budget;
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,17 @@ struct Reservation {
     members: usize,
 }
 
+impl Reservation {
+    fn age_ms(&self, unix_ms: u64) -> u64 {
+        self.unix_ms.abs_diff(unix_ms)
+    }
+
+    /// Whether it is the turn of the other members, which lasts as long as the reservation did.
+    fn has_just_expired(&self, unix_ms: u64) -> bool {
+        (EXPIRY_MS..2 * EXPIRY_MS).contains(&self.age_ms(unix_ms))
+    }
+}
+
 /// A member that wants to restart.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RestartRequest<'a> {
@@ -42,27 +53,35 @@ impl Restarts {
         others: &[Observed<'_>],
         unix_ms: u64,
     ) -> Result<(), String> {
-        let running = || others.iter().filter(|other| !is_away(other));
-        let is_running =
-            |name: &str| name == request.name || running().any(|other| other.member.id == name);
-        let members = 1 + running().count();
-        let age = |reservation: &Reservation| reservation.unix_ms.abs_diff(unix_ms);
-        // An expired reservation gives the other members a turn of the same length.
-        let is_waiting = |other: &Observed<'_>| other.member.fails(request.check);
-        let own_age = self.members.get(request.name).map(age);
-        if own_age.is_some_and(|age| (EXPIRY_MS..2 * EXPIRY_MS).contains(&age))
-            && running().any(is_waiting)
+        let running: Vec<&Member> = others
+            .iter()
+            .filter(|other| !is_away(other))
+            .map(|other| other.member)
+            .collect();
+        if let Some(own) = self.members.get(request.name)
+            && own.has_just_expired(unix_ms)
+            && running.iter().any(|other| other.fails(request.check))
         {
             return Err("the last restart did not help; other members restart first".to_owned());
         }
+
+        let members = 1 + running.len();
+        let mut running_names: BTreeSet<&str> = running.iter().map(|other| &*other.id).collect();
+        running_names.insert(request.name);
         self.members.retain(|name, reservation| {
-            let is_replaced = !is_running(name) && members >= reservation.members;
-            age(reservation) < EXPIRY_MS && !is_replaced
+            let is_replaced =
+                !running_names.contains(name.as_str()) && members >= reservation.members;
+            reservation.age_ms(unix_ms) < EXPIRY_MS && !is_replaced
         });
         if self.members.contains_key(request.name) {
             return Ok(());
         }
-        let members = members + self.members.keys().filter(|name| !is_running(name)).count();
+
+        let absent = self
+            .members
+            .keys()
+            .filter(|name| !running_names.contains(name.as_str()));
+        let members = members + absent.count();
         request.check_limit(self.members.len(), members)?;
         let reservation = Reservation {
             check: request.check.to_owned(),
@@ -83,18 +102,18 @@ impl Restarts {
 }
 
 impl RestartRequest<'_> {
-    /// Decides while the store is down. The members cannot agree on a list, so they restart in the order of their names.
+    /// Decides while the store is down. The members cannot agree on a list, so they restart in order of their names.
     pub(crate) fn decide_without_store(&self, others: &[Observed<'_>]) -> Result<(), String> {
-        let is_away = |other: &&Observed<'_>| is_away(other) || !other.is_fresh;
-        let mut running = others
-            .iter()
-            .filter(|other| !is_away(other))
-            .map(|other| other.member);
-        if let Some(first) = running.find(|other| *other.id < *self.name && other.fails(self.check))
-        {
-            return Err(format!("the member `{}` restarts first", first.id));
+        let mut restarting = 0;
+        for other in others {
+            let member = other.member;
+            if is_away(other) || !other.is_fresh {
+                restarting += 1;
+            } else if member.id.as_str() < self.name && member.fails(self.check) {
+                return Err(format!("the member `{}` restarts first", member.id));
+            }
         }
-        self.check_limit(others.iter().filter(is_away).count(), others.len() + 1)
+        self.check_limit(restarting, others.len() + 1)
     }
 
     fn check_limit(&self, restarting: usize, members: usize) -> Result<(), String> {

@@ -1,8 +1,8 @@
 //! Applies the budgets of this node's checks.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -74,8 +74,10 @@ impl<'a> Budgets<'a> {
         let report = health.report();
         let mut checks = lock(&self.checks);
         checks.retain(|name, _| report.check(name).is_some());
-        let has_budget = |check: &&Arc<CheckState>| check.spec().budget().is_some();
-        for check in report.checks.iter().filter(has_budget) {
+        for check in &report.checks {
+            if check.spec().budget().is_none() {
+                continue;
+            }
             let tracked = checks.entry(check.name().to_owned()).or_default();
             tracked.has_passed |= check.last_success().is_some();
             if matches!(check.status(), CheckStatus::Healthy | CheckStatus::Degraded) {

@@ -7,7 +7,7 @@ use crate::availability::restart::{RestartRequest, Restarts};
 use crate::membership::member::{Fitness, Member, is_critical};
 use crate::membership::member_list::Source;
 use crate::shared::Shared;
-use crate::store::keys;
+use crate::store::{StoreError, keys};
 
 #[async_trait]
 impl Guard for Shared {
@@ -24,34 +24,59 @@ impl Guard for Shared {
             check: &failure.check,
             budget: check.and_then(|check| check.spec().budget()),
         };
-        let reserve = |restarts: &mut Restarts| {
-            let mut state = self.lock();
-            state.may_be_restarting = true;
-            let others = state.member_list.observed(Source::Store, self.clock.now());
-            restarts.reserve(request, &others, self.clock.unix_ms())
+        let reserved = self.store.update(keys::RESTARTS, |restarts| {
+            reserve_restart(self, restarts, request)
+        });
+        let decision = match reserved.await {
+            Ok(decision) => decision,
+            Err(error) => decide_without_store(self, request, &error),
         };
-        let decision = self.store.update(keys::RESTARTS, reserve).await;
-        decision
-            .unwrap_or_else(|error| {
-                let state = self.lock();
-                let others = state.member_list.observed(Source::Peers, self.clock.now());
-                // The list of members is known once the store has been read.
-                let is_alone = others.is_empty() && state.stability.epoch > 0;
-                if is_alone || state.source == Some(Source::Peers) {
-                    request.decide_without_store(&others)
-                } else {
-                    Err(format!("cannot see the other members: {error}"))
-                }
-            })
-            .map_err(Veto::new)
+        decision.map_err(Veto::new)
+    }
+}
+
+/// Adds this member to the stored `restarts`, or returns the reason to wait.
+fn reserve_restart(
+    shared: &Shared,
+    restarts: &mut Restarts,
+    request: RestartRequest<'_>,
+) -> Result<(), String> {
+    let mut state = shared.lock();
+    state.may_be_restarting = true;
+    let others = state
+        .member_list
+        .observed(Source::Store, shared.clock.now());
+    restarts.reserve(request, &others, shared.clock.unix_ms())
+}
+
+/// Decides from the responses of the peers, after the store has failed with `error`.
+fn decide_without_store(
+    shared: &Shared,
+    request: RestartRequest<'_>,
+    error: &StoreError,
+) -> Result<(), String> {
+    let state = shared.lock();
+    let others = state
+        .member_list
+        .observed(Source::Peers, shared.clock.now());
+    // The list of members is known once the store has been read.
+    let is_alone = others.is_empty() && state.stability.epoch > 0;
+    if is_alone || state.source == Some(Source::Peers) {
+        request.decide_without_store(&others)
+    } else {
+        Err(format!("cannot see the other members: {error}"))
     }
 }
 
 /// Ends this member's reservation once the member has recovered, with or without a restart.
 pub(super) async fn release_restart(shared: &Shared, me: &Member) {
     if me.fitness() == Fitness::Ready && std::mem::take(&mut shared.lock().may_be_restarting) {
-        let release = |restarts: &mut Restarts| restarts.release(&shared.member());
-        let is_reserved = shared.store.update(keys::RESTARTS, release).await;
+        let is_reserved = shared
+            .store
+            .update(keys::RESTARTS, |restarts: &mut Restarts| {
+                restarts.release(&shared.member())
+            })
+            .await;
         shared.lock().may_be_restarting |= is_reserved.unwrap_or(true);
     }
 }
