@@ -1,5 +1,42 @@
-//! Tracks the other members from their heartbeats, which arrive through the store, in the leader's summary, or
-//! directly. A pure state machine.
+//! Tracks the other members from their heartbeats. A pure state machine.
+//!
+//! The list has one [`Entry`] for each process, so a member that has restarted has two for a while. An *interval* is
+//! the heartbeat interval of that process or of this one, whichever is longer.
+//!
+//! # Sources
+//!
+//! A process is *heard* when a [`Source`] shows that it runs. That resets its two timers, *silence* and *absence*.
+//!
+//! | source | a process is heard if | its silence grows if | its absence grows too |
+//! |---|---|---|---|
+//! | the store | its record has changed | its record is unchanged | yes |
+//! | the leader's summary | the leader does not list it as silent | the leader lists it as silent | yes |
+//! | peers | it responds, or sends a query | its queries fail while the store is down and another peer responds | no |
+//!
+//! # States
+//!
+//! | a process is | if | effect |
+//! |---|---|---|
+//! | confirmed | its record was seen to appear or change, or it has sent a heartbeat | it may be shown as ready |
+//! | fresh | it was heard within the last 2 intervals | this member may rely on it to become unready |
+//! | silent | its silence exceeds 5 intervals | it is shown as unknown and unready |
+//! | replaced | it was not heard since another process of its name appeared | budgets, restarts and jobs ignore it |
+//! | gone | its absence exceeds 10 minutes | it is no longer shown, and the leader deletes its record |
+//!
+//! An absence of more than 5 intervals is enough to be gone if the process was stopping, or if its name is in use by
+//! this member or by a process that is not silent. The states overlap: a process that is gone is also silent. A record
+//! in the first read of the store is neither fresh nor silent at first, because a dead process may have left it behind.
+//!
+//! # Invariants
+//!
+//! - Only the store and the summary add and remove entries. A heartbeat from an unknown peer is ignored.
+//! - Freshness expires by the clock. The timers advance only when a source is merged, and a gap between two merges
+//!   counts as at most two of this member's intervals. So a member that is cut off soon has no fresh peers, but does
+//!   not conclude that they are silent.
+//! - Absence does not grow while the store is down, because the successor of a process could not be seen.
+//! - The heartbeat with the higher beat wins, whichever way it arrives.
+//! - The summary has more authority once the last new heartbeat from the store or a peer is 5 intervals old. If it
+//!   lists the process as silent, the process is silent at once. Otherwise its state wins even with a lower beat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
@@ -35,27 +72,37 @@ pub(crate) struct MemberList {
     pub(crate) expected: BTreeSet<String>,
 }
 
-#[derive(Debug, Default)]
+/// What is known about another process.
+#[derive(Debug)]
 struct Entry {
     /// The latest heartbeat from any source.
     heartbeat: Heartbeat,
+    /// The interval at which this member reads the heartbeats.
+    read_interval: Duration,
     first_seen: Duration,
-    /// When the member was last known to run. The first read of a record does not prove that.
-    heard: Option<Duration>,
+    /// When the process was last known to run. The first read of a record does not prove that.
+    heard_at: Option<Duration>,
     /// Whether the record was seen to appear or change. Until then a dead process may have left it behind.
     is_confirmed: bool,
-    /// When `heartbeat` arrived, unless it came in a summary.
-    received: Option<Duration>,
-    /// The beat in the store, and when it was last seen to change.
+    /// When a new heartbeat last arrived from the store or a peer.
+    received_at: Option<Duration>,
+    /// The beat of the record in the store.
     stored_beat: u64,
-    stored: Option<Duration>,
-    /// Time in which this node was isolated does not count.
+    /// When the process was last known to write to the store.
+    stored_at: Option<Duration>,
+    /// For how long the process has not been heard, without the time in which this member was cut off.
     silence: Duration,
-    /// The part of the silence that the store has confirmed. Without the store no member becomes gone, because its
-    /// successor could not be seen.
+    /// The part of the silence that the store has confirmed.
     absence: Duration,
-    /// Since when direct queries fail, and the latest error.
-    unreachable: Option<(Duration, String)>,
+    /// `None` unless the latest direct query has failed.
+    query_failure: Option<QueryFailure>,
+}
+
+/// A series of failed direct queries.
+#[derive(Debug)]
+struct QueryFailure {
+    since: Duration,
+    latest_error: String,
 }
 
 /// A member in the leader's summary.
@@ -68,25 +115,30 @@ pub(crate) struct SummaryEntry {
     reaches_store: bool,
 }
 
+impl SummaryEntry {
+    /// The member without the values that change all the time.
+    fn stable_member(&self) -> Member {
+        let mut member = self.heartbeat.member.clone();
+        member.lag = None;
+        member.height = None;
+        for rounds in member.jobs.values_mut().flat_map(|job| &mut job.rounds) {
+            // A job with a short period changes the summary at most once a minute.
+            rounds.succeeded_ms = rounds.succeeded_ms.map(|ms| ms / 60_000);
+            rounds.ended_ms = rounds.ended_ms.map(|ms| ms / 60_000);
+            rounds.due_ms = None;
+        }
+        member
+    }
+}
+
 /// Ignores the beat and the measured values, so that the summary of a quiet cluster does not change.
 impl PartialEq for SummaryEntry {
     fn eq(&self, other: &Self) -> bool {
-        let stable = |entry: &Self| {
-            let mut member = entry.heartbeat.member.clone();
-            member.lag = None;
-            member.height = None;
-            for rounds in member.jobs.values_mut().flat_map(|job| &mut job.rounds) {
-                // A job with a short period changes the summary at most once a minute.
-                rounds.succeeded_ms = rounds.succeeded_ms.map(|ms| ms / 60_000);
-                rounds.ended_ms = rounds.ended_ms.map(|ms| ms / 60_000);
-                rounds.due_ms = None;
-            }
-            member
-        };
-        stable(self) == stable(other)
+        self.stable_member() == other.stable_member()
             && self.heartbeat.notices == other.heartbeat.notices
             && self.is_confirmed == other.is_confirmed
-            && (self.is_silent, self.reaches_store) == (other.is_silent, other.reaches_store)
+            && self.is_silent == other.is_silent
+            && self.reaches_store == other.reaches_store
     }
 }
 
@@ -107,28 +159,137 @@ pub(crate) enum Source {
 }
 
 impl Entry {
-    fn new(heartbeat: &Heartbeat, now: Duration) -> Self {
+    fn new(heartbeat: &Heartbeat, read_interval: Duration, now: Duration) -> Self {
         Self {
             heartbeat: heartbeat.clone(),
+            read_interval,
             first_seen: now,
+            heard_at: None,
+            is_confirmed: false,
+            received_at: None,
             stored_beat: heartbeat.beat,
-            ..Self::default()
+            stored_at: None,
+            silence: Duration::ZERO,
+            absence: Duration::ZERO,
+            query_failure: None,
         }
     }
 
+    /// Records that the process runs.
     fn hear(&mut self, now: Duration) {
-        self.heard = Some(now);
+        self.heard_at = Some(now);
         self.silence = Duration::ZERO;
         self.absence = Duration::ZERO;
     }
 
+    /// Merges a heartbeat that the process has just written or sent.
     fn receive(&mut self, heartbeat: Heartbeat, now: Duration) {
         self.hear(now);
         self.is_confirmed = true;
         if heartbeat.beat > self.heartbeat.beat {
             self.heartbeat = heartbeat;
-            self.received = Some(now);
+            self.received_at = Some(now);
         }
+    }
+
+    /// Merges the record in the store, `elapsed` after the last update of the list.
+    fn merge_record(&mut self, heartbeat: Heartbeat, elapsed: Duration, now: Duration) {
+        if heartbeat.beat == self.stored_beat {
+            let elapsed = elapsed.min(now.saturating_sub(self.first_seen));
+            self.silence += elapsed;
+            self.absence += elapsed;
+        } else {
+            self.stored_beat = heartbeat.beat;
+            self.stored_at = Some(now);
+            self.receive(heartbeat, now);
+        }
+    }
+
+    /// Merges the leader's view of the process, `elapsed` after the last update of the list.
+    fn merge_summary(&mut self, summary: &SummaryEntry, elapsed: Duration, now: Duration) {
+        let heartbeat = &summary.heartbeat;
+        let has_recent_heartbeat = self.is_within(self.received_at, SILENT_INTERVALS, now);
+        // A state that the leader never saw has passed, unless it is recent.
+        let is_outdated = !has_recent_heartbeat
+            && !summary.is_silent
+            && heartbeat.member != self.heartbeat.member;
+        if heartbeat.beat > self.heartbeat.beat || is_outdated {
+            self.heartbeat = heartbeat.clone();
+        }
+        if !summary.is_silent {
+            self.hear(now);
+        } else if !has_recent_heartbeat {
+            // The leader has already waited for the process to become silent.
+            self.silence = self.silence.max(self.interval() * SILENT_INTERVALS) + elapsed;
+            self.absence += elapsed;
+        }
+        self.is_confirmed |= summary.is_confirmed;
+        self.stored_beat = self.stored_beat.max(heartbeat.beat);
+        self.stored_at = summary.reaches_store.then_some(now);
+    }
+
+    /// Merges the result of a direct query.
+    fn merge_response(&mut self, response: Result<Heartbeat, String>, now: Duration) {
+        let earlier_failure = self.query_failure.take();
+        match response {
+            Ok(heartbeat) => self.receive(heartbeat, now),
+            Err(latest_error) => {
+                let since = earlier_failure.map_or(now, |failure| failure.since);
+                self.query_failure = Some(QueryFailure {
+                    since,
+                    latest_error,
+                });
+            }
+        }
+    }
+
+    /// The interval by which the process is judged. Its heartbeats arrive no faster than it writes them, or than this
+    /// member reads them.
+    fn interval(&self) -> Duration {
+        Duration::from_millis(self.heartbeat.interval_ms).max(self.read_interval)
+    }
+
+    /// Whether `time` is at most this many `intervals` ago.
+    fn is_within(&self, time: Option<Duration>, intervals: u32, now: Duration) -> bool {
+        time.is_some_and(|time| now <= time + self.interval() * intervals)
+    }
+
+    /// When the process was last heard, or else first seen.
+    fn last_seen(&self) -> Duration {
+        self.heard_at.unwrap_or(self.first_seen)
+    }
+
+    fn is_fresh(&self, now: Duration) -> bool {
+        self.is_within(self.heard_at, FRESH_INTERVALS, now)
+    }
+
+    fn is_silent(&self) -> bool {
+        self.silence > self.interval() * SILENT_INTERVALS
+    }
+
+    /// Whether the silence is at most [`FRESH_INTERVALS`]. Unlike freshness, this needs no proof that the process runs.
+    fn has_short_silence(&self) -> bool {
+        self.silence <= self.interval() * FRESH_INTERVALS
+    }
+
+    /// Whether the process has responded to the latest direct query, or was never queried.
+    fn is_responsive(&self) -> bool {
+        self.query_failure.is_none()
+    }
+
+    /// Whether the process is proven to have written to the store recently.
+    fn reaches_store(&self, now: Duration) -> bool {
+        self.is_within(self.stored_at, SILENT_INTERVALS, now)
+    }
+
+    /// Whether the process has written to the store recently, or is too new to tell.
+    fn may_reach_store(&self, now: Duration) -> bool {
+        let stored_at = self.stored_at.unwrap_or(self.first_seen);
+        self.is_within(Some(stored_at), SILENT_INTERVALS, now)
+    }
+
+    fn has_jobs(&self) -> bool {
+        !self.heartbeat.member.jobs.is_empty()
     }
 }
 
@@ -151,17 +312,9 @@ impl MemberList {
             let id = heartbeat.member.member_id();
             let mut entry = before.remove(&id).unwrap_or_else(|| Entry {
                 is_confirmed: has_just_listed,
-                ..Entry::new(&heartbeat, now)
+                ..Entry::new(&heartbeat, self.interval, now)
             });
-            if entry.stored_beat == heartbeat.beat {
-                let elapsed = elapsed.min(now.saturating_sub(entry.first_seen));
-                entry.silence += elapsed;
-                entry.absence += elapsed;
-            } else {
-                entry.stored_beat = heartbeat.beat;
-                entry.stored = Some(now);
-                entry.receive(heartbeat, now);
-            }
+            entry.merge_record(heartbeat, elapsed, now);
             self.others.insert(id, entry);
         }
         self.others.remove(&self.me);
@@ -179,29 +332,11 @@ impl MemberList {
         self.listed_at = None;
         let mut before = std::mem::take(&mut self.others);
         for summarized in summary {
-            let heartbeat = &summarized.heartbeat;
-            let is_silent = summarized.is_silent;
-            let id = heartbeat.member.member_id();
+            let id = summarized.heartbeat.member.member_id();
             let mut entry = before
                 .remove(&id)
-                .unwrap_or_else(|| Entry::new(heartbeat, now));
-            // A state that the leader never saw has passed, unless it is recent.
-            let is_recent = self.is_within(&entry, entry.received, SILENT_INTERVALS, now);
-            let is_outdated =
-                !is_recent && !is_silent && heartbeat.member != entry.heartbeat.member;
-            if heartbeat.beat > entry.heartbeat.beat || is_outdated {
-                entry.heartbeat = heartbeat.clone();
-            }
-            if !is_silent {
-                entry.hear(now);
-            } else if !is_recent {
-                entry.silence =
-                    entry.silence.max(self.interval(&entry) * SILENT_INTERVALS) + elapsed;
-                entry.absence += elapsed;
-            }
-            entry.is_confirmed |= summarized.is_confirmed;
-            entry.stored_beat = entry.stored_beat.max(heartbeat.beat);
-            entry.stored = summarized.reaches_store.then_some(now);
+                .unwrap_or_else(|| Entry::new(&summarized.heartbeat, self.interval, now));
+            entry.merge_summary(summarized, elapsed, now);
             self.others.insert(id, entry);
         }
         self.others.remove(&self.me);
@@ -221,24 +356,19 @@ impl MemberList {
         has_store: bool,
         now: Duration,
     ) {
-        let counts_silence = !has_store && responses.iter().any(|(_, response)| response.is_ok());
-        let elapsed = if counts_silence {
-            self.advance(now)
-        } else {
-            Duration::ZERO
-        };
+        let has_peer = responses.iter().any(|(_, response)| response.is_ok());
         for (id, response) in responses {
-            let Some(entry) = self.others.get_mut(&id) else {
-                continue;
-            };
-            let since = entry.unreachable.take().map_or(now, |(since, _)| since);
-            match response {
-                Ok(heartbeat) => entry.receive(heartbeat, now),
-                Err(error) => entry.unreachable = Some((since, error)),
+            if let Some(entry) = self.others.get_mut(&id) {
+                entry.merge_response(response, now);
             }
         }
+        // If no peer responds, this member may be the one that is cut off.
+        if has_store || !has_peer {
+            return;
+        }
+        let elapsed = self.advance(now);
         for entry in self.others.values_mut() {
-            if entry.unreachable.is_some() {
+            if !entry.is_responsive() {
                 entry.silence += elapsed;
             }
         }
@@ -256,8 +386,8 @@ impl MemberList {
         let others = self.listed().map(|(_, entry)| SummaryEntry {
             heartbeat: entry.heartbeat.clone().summarize(),
             is_confirmed: entry.is_confirmed,
-            is_silent: self.is_silent(entry),
-            reaches_store: self.may_reach_store(entry, now),
+            is_silent: entry.is_silent(),
+            reaches_store: entry.may_reach_store(now),
         });
         let me = SummaryEntry {
             heartbeat: me.summarize(),
@@ -272,9 +402,9 @@ impl MemberList {
     pub(crate) fn members(&self, me: Member, now: Duration) -> Vec<Member> {
         let others = self.listed().map(|(_, entry)| {
             let mut member = entry.heartbeat.member.clone();
-            member.seen = Some(now.saturating_sub(entry.heard.unwrap_or(entry.first_seen)));
+            member.seen = Some(now.saturating_sub(entry.last_seen()));
             member.ready &= entry.is_confirmed;
-            if self.is_silent(entry) {
+            if entry.is_silent() {
                 member.status = CheckStatus::Unknown;
                 member.ready = false;
             }
@@ -303,9 +433,8 @@ impl MemberList {
         current
             .map(|(_, entry)| Observed {
                 member: &entry.heartbeat.member,
-                is_silent: self.is_silent(entry),
-                is_fresh: self.is_within(entry, entry.heard, FRESH_INTERVALS, now)
-                    && (source != Source::Peers || entry.unreachable.is_none()),
+                is_silent: entry.is_silent(),
+                is_fresh: entry.is_fresh(now) && (source != Source::Peers || entry.is_responsive()),
             })
             .collect()
     }
@@ -313,7 +442,7 @@ impl MemberList {
     /// The heartbeat of each other member; `None` for a silent one.
     pub(crate) fn heartbeats(&self) -> impl Iterator<Item = Option<&Heartbeat>> {
         self.current()
-            .map(|entry| (!self.is_silent(entry)).then_some(&entry.heartbeat))
+            .map(|entry| (!entry.is_silent()).then_some(&entry.heartbeat))
     }
 
     /// The other members that are neither silent nor stopping.
@@ -330,28 +459,27 @@ impl MemberList {
     /// The recent heartbeats that did not come in a summary, and when they arrived.
     pub(crate) fn received(&self, now: Duration) -> impl Iterator<Item = (&Heartbeat, Duration)> {
         let recent = self.others.values().filter(move |entry| {
-            entry.unreachable.is_none()
-                && self.is_within(entry, entry.received, PROBED_INTERVALS, now)
+            entry.is_responsive() && entry.is_within(entry.received_at, PROBED_INTERVALS, now)
         });
-        recent.filter_map(|entry| Some((&entry.heartbeat, entry.received?)))
+        recent.filter_map(|entry| Some((&entry.heartbeat, entry.received_at?)))
     }
 
     /// The names of the members on this member's side of a partition, including its own.
     pub(crate) fn seen(&self, source: Option<Source>, now: Duration) -> BTreeSet<String> {
         self.names(|entry| match source {
-            Some(Source::Peers) => entry.unreachable.is_none() && !self.is_silent(entry),
-            _ => self.may_reach_store(entry, now),
+            Some(Source::Peers) => entry.is_responsive() && !entry.is_silent(),
+            _ => entry.may_reach_store(now),
         })
     }
 
     /// Whether a majority of `size` members is proven to write to this member's store. A peer that only responds
     /// to queries may use another copy of the store.
     pub(crate) fn has_quorum(&self, size: usize, now: Duration) -> bool {
-        let writers =
-            self.names(|entry| self.is_within(entry, entry.stored, SILENT_INTERVALS, now));
+        let writers = self.names(|entry| entry.reaches_store(now));
         writers.len() > size / 2
     }
 
+    /// The name of this member, and those of the processes that `counts` accepts.
     fn names(&self, counts: impl Fn(&Entry) -> bool) -> BTreeSet<String> {
         let others = self.others.iter().filter(|(_, entry)| counts(entry));
         let ids = others.map(|(id, _)| id).chain([&self.me]);
@@ -363,55 +491,65 @@ impl MemberList {
     fn sample(&self) -> Vec<(&MemberId, &Entry)> {
         let mut ring: Vec<_> = self.listed().collect();
         ring.sort_by_key(|(id, _)| (id.incarnation < self.me.incarnation, &id.incarnation));
+        let mut sample = Vec::new();
         let mut responsive = 0;
-        ring.retain(|(_, entry)| {
-            let is_needed = responsive < SAMPLE;
-            responsive += usize::from(entry.unreachable.is_none());
-            is_needed
-        });
-        ring
+        for (id, entry) in ring {
+            if responsive == SAMPLE {
+                break;
+            }
+            if entry.is_responsive() {
+                responsive += 1;
+            }
+            sample.push((id, entry));
+        }
+        sample
     }
 
     /// The peers to query in this `round`: at most twice [`SAMPLE`], and usually none while all is well.
     pub(crate) fn peers_to_query(&self, has_store: bool, round: usize) -> Vec<Heartbeat> {
-        let is_responsive = |entry: &&Entry| entry.unreachable.is_none();
         let sample = self.sample().into_iter().map(|(_, entry)| entry);
-        let sample = sample.filter(is_responsive);
-        let failed = self.others.values().filter(|entry| !is_responsive(entry));
-        let peers = if has_store {
+        let responsive = sample.filter(|entry| entry.is_responsive());
+        let failed = self.others.values().filter(|entry| !entry.is_responsive());
+        let mut peers = Vec::new();
+        if has_store {
             // Tries the peers that an outage would need.
             let every = SILENT_INTERVALS as usize;
-            let probes = usize::from(round.is_multiple_of(every));
-            [
-                rotate(sample, round / every, probes),
-                rotate(failed.filter(|entry| !self.is_silent(entry)), round, 2),
-            ]
+            if round.is_multiple_of(every) {
+                peers.extend(rotate(responsive, round / every, 1));
+            }
+            peers.extend(rotate(failed.filter(|entry| !entry.is_silent()), round, 2));
         } else {
-            [sample.collect(), rotate(failed, round, SAMPLE)]
-        };
-        let peers = peers.into_iter().flatten();
-        peers.map(|entry| entry.heartbeat.clone()).collect()
+            peers.extend(responsive);
+            peers.extend(rotate(failed, round, SAMPLE));
+        }
+        peers.iter().map(|entry| entry.heartbeat.clone()).collect()
     }
 
     /// The member that has published this certificate in the store.
     pub(crate) fn owner(&self, fingerprint: &str) -> Option<&MemberId> {
-        let mut others = self.others.iter();
-        others.find_map(|(id, entry)| {
-            (entry.heartbeat.fingerprint.as_deref() == Some(fingerprint)).then_some(id)
-        })
+        self.others
+            .iter()
+            .find(|(_, entry)| entry.heartbeat.fingerprint.as_deref() == Some(fingerprint))
+            .map(|(id, _)| id)
     }
 
     /// A member that keeps writing heartbeats but does not respond to direct queries, and the error.
     pub(crate) fn unreachable(&self, now: Duration) -> Option<(&Member, &str)> {
-        self.others.values().find_map(|entry| {
-            let (since, error) = entry.unreachable.as_ref()?;
+        for entry in self.others.values() {
+            let Some(failure) = &entry.query_failure else {
+                continue;
+            };
+            let member = &entry.heartbeat.member;
             // A member without a listener is not at fault.
-            entry.heartbeat.member.address.as_ref()?;
+            let has_listener = member.address.is_some();
             // A summary reports a crash only after the member has become silent.
-            let has_outlived = entry.stored? > *since + self.interval(entry) * SILENT_INTERVALS * 2;
-            let is_running = self.is_within(entry, entry.stored, SILENT_INTERVALS, now);
-            (has_outlived && is_running).then_some((&entry.heartbeat.member, error.as_str()))
-        })
+            let crash_reported_by = failure.since + entry.interval() * SILENT_INTERVALS * 2;
+            let has_outlived = entry.stored_at.is_some_and(|at| at > crash_reported_by);
+            if has_listener && has_outlived && entry.reaches_store(now) {
+                return Some((member, &failure.latest_error));
+            }
+        }
+        None
     }
 
     /// The members whose records can be deleted.
@@ -426,7 +564,7 @@ impl MemberList {
     /// The notices of the members that are not silent.
     #[cfg(feature = "admin")]
     pub(crate) fn notices(&self) -> impl Iterator<Item = &crate::membership::member::Notices> {
-        let live = self.others.values().filter(|entry| !self.is_silent(entry));
+        let live = self.others.values().filter(|entry| !entry.is_silent());
         live.map(|entry| &entry.heartbeat.notices)
     }
 
@@ -440,7 +578,7 @@ impl MemberList {
         };
         let has_changed = self.has_just_listed(now) && heartbeat.beat != entry.stored_beat;
         (entry.is_confirmed || has_changed)
-            && self.has_short_silence(entry)
+            && entry.has_short_silence()
             && !self.is_replaced(&id, entry)
     }
 
@@ -462,29 +600,40 @@ impl MemberList {
             let member = &entry.heartbeat.member;
             Rank::new(member.fitness(), member.jobs.len()) > rank
                 && member.is_running()
-                && self.is_within(entry, entry.stored, FRESH_INTERVALS, now)
+                && entry.is_within(entry.stored_at, FRESH_INTERVALS, now)
         })
     }
 
     /// The other ready members that could succeed `leader`, in an order on which all members agree.
     pub(crate) fn candidates(&self, leader: &MemberId) -> impl Iterator<Item = &MemberId> {
-        let has_jobs = |entry: &Entry| !entry.heartbeat.member.jobs.is_empty();
-        let needs_jobs = self.others.get(leader).is_some_and(has_jobs);
-        self.others.iter().filter_map(move |(id, entry)| {
-            let is_suitable = entry.heartbeat.member.ready && (has_jobs(entry) || !needs_jobs);
-            (id != leader && is_suitable && self.has_short_silence(entry)).then_some(id)
-        })
+        let needs_jobs = self.others.get(leader).is_some_and(Entry::has_jobs);
+        self.others
+            .iter()
+            .filter(move |(id, entry)| {
+                *id != leader
+                    && entry.heartbeat.member.ready
+                    && (entry.has_jobs() || !needs_jobs)
+                    && entry.has_short_silence()
+            })
+            .map(|(id, _)| id)
     }
 
     /// Whether another running process uses the name of this member.
     pub(crate) fn has_duplicate(&self) -> bool {
         // A summary lists the former process of this member until that is silent.
         self.named(&self.me.name).any(|entry| {
-            let long = self.longest_interval() * (SILENT_INTERVALS + FRESH_INTERVALS);
-            !self.is_silent(entry) && entry.heard > Some(entry.first_seen + long)
+            let overlap = self.longest_interval() * (SILENT_INTERVALS + FRESH_INTERVALS);
+            !entry.is_silent() && entry.last_seen() > entry.first_seen + overlap
         })
     }
 
+    /// The longest interval of this member and of those that are not silent.
+    pub(crate) fn longest_interval(&self) -> Duration {
+        let live = self.others.values().filter(|entry| !entry.is_silent());
+        live.map(Entry::interval).fold(self.interval, Duration::max)
+    }
+
+    /// The processes that are not gone.
     fn listed(&self) -> impl Iterator<Item = (&MemberId, &Entry)> {
         self.others
             .iter()
@@ -494,63 +643,35 @@ impl MemberList {
     /// The processes that are neither gone nor replaced.
     fn current(&self) -> impl Iterator<Item = &Entry> {
         self.listed()
-            .filter_map(|(id, entry)| (!self.is_replaced(id, entry)).then_some(entry))
+            .filter(|(id, entry)| !self.is_replaced(id, entry))
+            .map(|(_, entry)| entry)
     }
 
     /// Whether the member has stopped, was restarted, or has been silent for long.
     fn is_gone(&self, id: &MemberId, entry: &Entry) -> bool {
-        let has_stopped = entry.heartbeat.member.status == CheckStatus::Stopping;
-        let is_back =
-            || id.name == self.me.name || self.named(&id.name).any(|other| !self.is_silent(other));
-        entry.absence > self.interval(entry) * SILENT_INTERVALS
-            && (has_stopped || entry.absence > GONE_AFTER || is_back())
+        if entry.absence <= entry.interval() * SILENT_INTERVALS {
+            return false;
+        }
+        entry.heartbeat.member.status == CheckStatus::Stopping
+            || entry.absence > GONE_AFTER
+            || self.is_name_in_use(&id.name)
+    }
+
+    /// Whether this member, or a process that is not silent, has this name.
+    fn is_name_in_use(&self, name: &str) -> bool {
+        name == self.me.name || self.named(name).any(|entry| !entry.is_silent())
     }
 
     /// Whether the process has not been heard since another one of the same name appeared.
     fn is_replaced(&self, id: &MemberId, entry: &Entry) -> bool {
-        let heard = entry.heard.unwrap_or(entry.first_seen);
-        id.name == self.me.name && entry.heard.is_none()
-            || self.named(&id.name).any(|other| other.first_seen > heard)
+        if id.name == self.me.name && entry.heard_at.is_none() {
+            return true;
+        }
+        self.named(&id.name)
+            .any(|other| other.first_seen > entry.last_seen())
     }
 
-    /// The interval by which a member is judged. Its heartbeats arrive no faster than it writes them, or than this
-    /// member reads them.
-    fn interval(&self, entry: &Entry) -> Duration {
-        Duration::from_millis(entry.heartbeat.interval_ms).max(self.interval)
-    }
-
-    /// The longest interval of this member and of those that are not silent.
-    pub(crate) fn longest_interval(&self) -> Duration {
-        let live = self.others.values().filter(|entry| !self.is_silent(entry));
-        live.map(|entry| self.interval(entry))
-            .fold(self.interval, Duration::max)
-    }
-
-    fn is_silent(&self, entry: &Entry) -> bool {
-        entry.silence > self.interval(entry) * SILENT_INTERVALS
-    }
-
-    /// Whether the member has been silent for at most [`FRESH_INTERVALS`].
-    fn has_short_silence(&self, entry: &Entry) -> bool {
-        entry.silence <= self.interval(entry) * FRESH_INTERVALS
-    }
-
-    /// Whether the member has written to the store recently, or is too new to tell.
-    fn may_reach_store(&self, entry: &Entry, now: Duration) -> bool {
-        let stored = entry.stored.or(Some(entry.first_seen));
-        self.is_within(entry, stored, SILENT_INTERVALS, now)
-    }
-
-    fn is_within(
-        &self,
-        entry: &Entry,
-        time: Option<Duration>,
-        intervals: u32,
-        now: Duration,
-    ) -> bool {
-        time.is_some_and(|time| now <= time + self.interval(entry) * intervals)
-    }
-
+    /// The other processes with this name.
     fn named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Entry> {
         let first = MemberId {
             name: name.to_owned(),
@@ -583,6 +704,7 @@ pub(crate) enum Liveness {
 
 #[cfg(feature = "config")]
 impl MemberList {
+    /// The last known state of each other process, even if it is replaced or gone.
     pub(crate) fn last_states(&self) -> impl Iterator<Item = &Member> {
         self.others.values().map(|entry| &entry.heartbeat.member)
     }
@@ -592,18 +714,23 @@ impl MemberList {
         let others = self.others.iter().map(|(id, entry)| {
             let liveness = if self.is_gone(id, entry) {
                 Liveness::Gone
-            } else if self.is_silent(entry) {
+            } else if entry.is_silent() {
                 Liveness::Silent
-            } else if self.is_within(entry, entry.heard, FRESH_INTERVALS, now) {
+            } else if entry.is_fresh(now) {
                 Liveness::Fresh
             } else {
                 Liveness::Late
             };
-            (entry.heartbeat.member.clone(), liveness)
+            Process {
+                member: entry.heartbeat.member.clone(),
+                liveness,
+            }
         });
-        let all = iter::once((me, Liveness::Fresh)).chain(others);
-        all.map(|(member, liveness)| Process { member, liveness })
-            .collect()
+        let me = Process {
+            member: me,
+            liveness: Liveness::Fresh,
+        };
+        iter::once(me).chain(others).collect()
     }
 }
 
