@@ -1,6 +1,6 @@
 //! Decides how an attempt has ended, from what the job did and from what its member was doing. Pure.
 
-use super::leadership::{Standing, StopCause};
+use super::leadership::{StopCause, TermState};
 use super::schedule::Ending;
 
 /// What ended a call of a job.
@@ -21,16 +21,15 @@ pub(super) enum Exit {
 }
 
 impl Exit {
-    /// How the attempt has ended, if the member has this `standing` right afterwards.
-    pub(super) fn ending(&self, standing: Standing) -> Ending {
-        match (self, standing) {
+    /// How the attempt has ended, given the state of the term right afterwards.
+    pub(super) fn ending(&self, term_state: TermState) -> Ending {
+        match (self, term_state) {
             (Self::Done, _) => Ending::Succeeded,
-            (Self::TermOver, _) | (_, Standing::Over | Standing::Stopping(StopCause::Failure)) => {
-                Ending::Lost
-            }
+            (Self::TermOver, _)
+            | (_, TermState::Over | TermState::Stopping(StopCause::Failure)) => Ending::Lost,
             // A request to stop excuses an error, but not a panic or a timeout.
-            (Self::Panic(_) | Self::Timeout(_), _) | (_, Standing::Leading) => Ending::Failed,
-            (_, Standing::Stopping(StopCause::Planned)) => Ending::HandedOver,
+            (Self::Panic(_) | Self::Timeout(_), _) | (_, TermState::Leading) => Ending::Failed,
+            (_, TermState::Stopping(StopCause::Planned)) => Ending::HandedOver,
         }
     }
 
@@ -69,11 +68,11 @@ mod tests {
     #[test]
     fn the_reason_for_a_stop_decides_the_ending() {
         use Ending::{Failed, HandedOver, Lost, Succeeded};
-        let standings = [
-            Standing::Leading,
-            Standing::Stopping(StopCause::Planned),
-            Standing::Stopping(StopCause::Failure),
-            Standing::Over,
+        let term_states = [
+            TermState::Leading,
+            TermState::Stopping(StopCause::Planned),
+            TermState::Stopping(StopCause::Failure),
+            TermState::Over,
         ];
         for (exit, expected) in [
             (Exit::Done, [Succeeded; 4]),
@@ -84,7 +83,7 @@ mod tests {
             (Exit::Timeout(String::new()), [Failed, Failed, Lost, Lost]),
             (Exit::TermOver, [Lost; 4]),
         ] {
-            let endings = standings.map(|standing| exit.ending(standing));
+            let endings = term_states.map(|term_state| exit.ending(term_state));
             assert_eq!(endings, expected, "{exit:?}");
         }
     }

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::job_status::{JobStates, OwnJob};
-use super::leadership::{Leadership, Standing, Stop, StopCause};
+use super::leadership::{Leadership, Stop, StopCause, TermState};
 use super::turns::Turns;
 use crate::clock::Clock;
 use crate::membership::member::MemberId;
@@ -54,11 +54,11 @@ impl Context {
             .collect()
     }
 
-    /// Where this member stands in the term `epoch`. A job may hear of a shutdown before the member's task does, so
-    /// this looks at the node too.
-    pub(crate) fn standing(&self, epoch: u64) -> Standing {
+    /// The state of the term `epoch`. A job may hear of a shutdown before the member's task does, so this looks at
+    /// the node too.
+    pub(crate) fn term_state(&self, epoch: u64) -> TermState {
         self.follow_shutdown();
-        self.leadership.standing(epoch)
+        self.leadership.term_state(epoch)
     }
 
     /// Retires this member if its node is shutting down.

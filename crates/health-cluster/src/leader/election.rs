@@ -80,7 +80,7 @@ pub(crate) struct Term {
 }
 
 /// The election as one member sees it. All times are by the clock of this member.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Election {
     me: MemberId,
     lease: Duration,
@@ -110,8 +110,17 @@ impl Election {
         Self {
             me,
             lease,
+            record: None,
+            sent: None,
+            called: Duration::ZERO,
+            term: None,
+            epoch: 0,
+            beat: 0,
+            stepped_down_until: Duration::ZERO,
+            vacant_since: None,
+            lost_since: None,
             longest_lease: lease,
-            ..Self::default()
+            candidacy: Candidacy::default(),
         }
     }
 
@@ -196,17 +205,10 @@ impl Election {
     }
 
     fn next_record(&self, now: Duration) -> Option<LeaseRecord> {
-        let lease_record = |epoch, leads: bool| LeaseRecord {
-            epoch,
-            leader: leads.then(|| self.me.clone()),
-            beat: self.beat + 1,
-            lease_ms: u64::try_from(self.lease.as_millis()).unwrap_or(u64::MAX),
-            summary: None,
-        };
         if let Some(term) = self.term(now) {
             return Some(LeaseRecord {
                 summary: self.candidacy.summary,
-                ..lease_record(term.epoch, true)
+                ..self.claim(term.epoch)
             });
         }
         let delay = self.lease * self.candidacy.deferral;
@@ -217,11 +219,28 @@ impl Election {
             // A lost record may have had epochs that this member never saw.
             let is_new = self.record.is_none() || self.lost_since.is_some();
             let seed = if is_new { self.candidacy.unix_ms } else { 0 };
-            return Some(lease_record(seed.max(self.epoch + 1), true));
+            return Some(self.claim(seed.max(self.epoch + 1)));
         }
         // Releases a lease that this member no longer uses.
         let (_, current, _) = self.record.as_ref()?;
-        (current.leader.as_ref() == Some(&self.me)).then(|| lease_record(current.epoch, false))
+        if current.leader.as_ref() != Some(&self.me) {
+            return None;
+        }
+        Some(LeaseRecord {
+            leader: None,
+            ..self.claim(current.epoch)
+        })
+    }
+
+    /// The record with which this member takes or renews the lease in `epoch`.
+    fn claim(&self, epoch: u64) -> LeaseRecord {
+        LeaseRecord {
+            epoch,
+            leader: Some(self.me.clone()),
+            beat: self.beat + 1,
+            lease_ms: u64::try_from(self.lease.as_millis()).unwrap_or(u64::MAX),
+            summary: None,
+        }
     }
 
     /// Decides after a read whether the lease is vacant.

@@ -10,7 +10,7 @@ use health_core::integration::{MAX_NAME, TaskOutput, Worker, debug_as_sentence};
 use thiserror::Error;
 
 use super::context::Context;
-use super::leadership::Standing;
+use super::leadership::TermState;
 
 /// The user's code. It is called once for each attempt.
 pub(crate) type Work =
@@ -84,14 +84,13 @@ impl Job {
     where
         W: Future<Output: TaskOutput> + Send + 'static,
     {
-        let work = move |worker, epoch, context| {
+        JobBuilder::new(name.into(), Some(period), move |worker, epoch, context| {
             round(Round {
                 worker: Arc::new(worker),
                 epoch,
                 context,
             })
-        };
-        JobBuilder::new(name.into(), Some(period), work)
+        })
     }
 
     /// Creates a job that runs `work` for as long as this member is the leader.
@@ -127,8 +126,9 @@ impl Job {
     where
         W: Future<Output: TaskOutput> + Send + 'static,
     {
-        let work = move |worker, epoch, _| work(worker, epoch);
-        JobBuilder::new(name.into(), None, work)
+        JobBuilder::new(name.into(), None, move |worker, epoch, _| {
+            work(worker, epoch)
+        })
     }
 }
 
@@ -195,7 +195,7 @@ impl Round {
     /// Fails once a handover or a shutdown has begun, the lease is lost, or the round has ended or exceeded its timeout.
     pub fn proceed(&self) -> Result<(), Interrupted> {
         let context = self.context.upgrade().ok_or(Interrupted(()))?;
-        if self.worker.is_stopping() || context.standing(self.epoch) != Standing::Leading {
+        if self.worker.is_stopping() || context.term_state(self.epoch) != TermState::Leading {
             return Err(Interrupted(()));
         }
         Ok(())

@@ -27,14 +27,18 @@ pub(crate) struct JobState {
 impl JobState {
     /// The problem of this term, or else the failure of the last round.
     pub(crate) fn fault(&self) -> Option<&String> {
-        let failure = || self.rounds.as_ref()?.failure.as_ref();
-        self.problem.as_ref().or_else(failure)
+        match &self.problem {
+            Some(problem) => Some(problem),
+            None => self.rounds.as_ref()?.failure.as_ref(),
+        }
     }
 
     /// What is wrong with the job, and what happens next.
     fn describe_problem(&self) -> Option<String> {
-        let of_rounds = || self.rounds.as_ref()?.problem();
-        self.problem.clone().or_else(of_rounds)
+        match &self.problem {
+            Some(problem) => Some(problem.clone()),
+            None => self.rounds.as_ref()?.problem(),
+        }
     }
 }
 

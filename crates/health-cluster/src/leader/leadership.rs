@@ -1,4 +1,39 @@
 //! The channel between the election and the jobs: it carries the term, and every request to stop.
+//!
+//! The election writes through the [`TermPublisher`]. All other code holds a [`Leadership`].
+//!
+//! # The states of a term
+//!
+//! A term is [`Leading`](TermState::Leading) once the election has published it. A [`Stop`] request begins its
+//! handover, and makes it [`Stopping`](TermState::Stopping): the member still renews the lease, but no new work starts.
+//! The term is [`Over`](TermState::Over) when the election publishes another term or none, or when this member's clock
+//! reaches [`Term::until`]. A term that expires skips the handover.
+//!
+//! # Whether this member leads
+//!
+//! [`Leadership::epoch`] is the one definition: the published term has not expired by the clock. The other methods
+//! build on it, except for `watch`.
+//!
+//! | method | use it to | `Leading` | `Stopping` | `Over` |
+//! |---|---|---|---|---|
+//! | [`epoch`](Leadership::epoch) | act as the holder of the lease | the epoch | the epoch | `None`, or a later epoch |
+//! | [`term_state`](Leadership::term_state) | decide whether work may continue | `Leading` | `Stopping` | `Over` |
+//! | [`begin_work`](Leadership::begin_work) | start work that a handover waits for | a guard | an error | an error |
+//! | [`ended`](Leadership::ended), [`during`](Leadership::during) | cancel work | pending | pending | completes |
+//! | [`next_term`](Leadership::next_term) | wait for an election | the epoch | the epoch | waits for a valid term |
+//!
+//! [`watch`](Leadership::watch) is the channel for users. It does not read the clock, so it keeps an expired epoch
+//! until the next step of the election.
+//!
+//! # Invariants
+//!
+//! - A term expires even while the election waits for the store, because each reader checks the clock itself. If a
+//!   renewal is published just after that moment, the same epoch is valid again.
+//! - A request to stop is never withdrawn, and only a stronger one replaces it. `StepDown` names an epoch, so it does
+//!   not affect later terms. `Retire` and `Leave` apply to every term.
+//! - The request that begins a handover decides its [`StopCause`].
+//! - `begin_work` takes its guard before it reads the state. So new work either sees the request to stop, or delays
+//!   [`work_stopped`](Leadership::work_stopped), for which the election waits before it releases the lease.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -33,12 +68,14 @@ pub(crate) enum StopCause {
     Failure,
 }
 
-/// Where this member stands in a term.
+/// The state of one term of this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum TermState {
+    /// The term is valid, and work may start.
     Leading,
     /// The term is valid, but its handover has begun.
     Stopping(StopCause),
+    /// The term has expired, or the election has ended it.
     Over,
 }
 
@@ -69,8 +106,13 @@ impl State {
         self.term.map(|term| term.epoch)
     }
 
+    /// Whether a request to stop applies to the term `epoch`.
     fn is_stopping(&self, epoch: u64) -> bool {
-        self.stop >= Some(Stop::StepDown(Some(epoch)))
+        match self.stop {
+            None => false,
+            Some(Stop::StepDown(last)) => last.is_some_and(|last| epoch <= last),
+            Some(Stop::Retire | Stop::Leave) => true,
+        }
     }
 
     fn is_handing_over(&self) -> bool {
@@ -134,8 +176,10 @@ impl TermPublisher {
     pub(crate) fn take_stop(&self) -> Option<Stop> {
         let mut pending = None;
         self.leadership.state.send_modify(|state| {
-            pending = state.stop.filter(|_| state.is_pending);
-            state.is_pending = false;
+            if state.is_pending {
+                pending = state.stop;
+                state.is_pending = false;
+            }
         });
         pending
     }
@@ -148,7 +192,7 @@ impl Drop for TermPublisher {
 }
 
 impl Leadership {
-    /// The epoch, while this member leads.
+    /// The epoch, while this member holds the lease. That includes a handover.
     pub(crate) fn epoch(&self) -> Option<u64> {
         let term = self.state.borrow().term?;
         (self.clock.now() < term.until).then_some(term.epoch)
@@ -159,12 +203,17 @@ impl Leadership {
         self.epoch.clone()
     }
 
-    /// The remaining time of the term `epoch`.
+    fn is_over(&self, epoch: u64) -> bool {
+        self.epoch() != Some(epoch)
+    }
+
+    /// The time until the term `epoch` expires, unless it is renewed.
     fn remaining(&self, epoch: u64) -> Duration {
-        let term = self.state.borrow().term.filter(|term| term.epoch == epoch);
-        term.map_or(Duration::ZERO, |term| {
-            term.until.saturating_sub(self.clock.now())
-        })
+        let term = self.state.borrow().term;
+        match term {
+            Some(term) if term.epoch == epoch => term.until.saturating_sub(self.clock.now()),
+            _ => Duration::ZERO,
+        }
     }
 
     async fn wait_for(&self, condition: impl FnMut(&State) -> bool) {
@@ -174,23 +223,23 @@ impl Leadership {
     /// Returns a guard that delays a handover, unless the term `epoch` is over or its handover has begun.
     pub(crate) async fn begin_work(&self, epoch: u64) -> Result<RwLockReadGuard<'_, ()>, Halt> {
         let working = self.working.read().await;
-        match self.standing(epoch) {
-            Standing::Leading => Ok(working),
-            Standing::Stopping(_) => Err(Halt::Handover),
-            Standing::Over => Err(Halt::TermOver),
+        match self.term_state(epoch) {
+            TermState::Leading => Ok(working),
+            TermState::Stopping(_) => Err(Halt::Handover),
+            TermState::Over => Err(Halt::TermOver),
         }
     }
 
-    /// Where this member stands in the term `epoch` at this moment.
-    pub(crate) fn standing(&self, epoch: u64) -> Standing {
-        if self.remaining(epoch).is_zero() {
-            return Standing::Over;
+    /// The state of the term `epoch` at this moment.
+    pub(crate) fn term_state(&self, epoch: u64) -> TermState {
+        if self.is_over(epoch) {
+            return TermState::Over;
         }
         let state = self.state.borrow();
         if state.is_stopping(epoch) {
-            Standing::Stopping(state.cause)
+            TermState::Stopping(state.cause)
         } else {
-            Standing::Leading
+            TermState::Leading
         }
     }
 
@@ -257,9 +306,9 @@ impl Leadership {
     /// Waits until this member leads; `None` when the election has ended.
     pub(crate) async fn next_term(&self) -> Option<u64> {
         loop {
-            let epoch = *self.watch().wait_for(Option::is_some).await.ok()?;
-            if !self.remaining(epoch?).is_zero() {
-                return epoch;
+            let published = *self.watch().wait_for(Option::is_some).await.ok()?;
+            if published == self.epoch() {
+                return published;
             }
             // The election is about to notice that the term is over.
             sleep(Duration::from_millis(10)).await;
@@ -271,12 +320,12 @@ impl Leadership {
     pub(crate) async fn ended(self, epoch: u64) {
         let mut noticed = pin!(async {
             // A renewal wakes no task, so the timeout may find the term extended.
-            while !self.remaining(epoch).is_zero() {
+            while !self.is_over(epoch) {
                 let _ = timeout(self.remaining(epoch), self.wait_for_change(epoch)).await;
             }
         });
         poll_fn(|cx| {
-            if self.remaining(epoch).is_zero() {
+            if self.is_over(epoch) {
                 return Poll::Ready(());
             }
             noticed.as_mut().poll(cx)
@@ -347,11 +396,11 @@ mod tests {
         let until = clock.now() + Duration::from_secs(3);
         for (epoch, first, second) in [(1, Failure, Planned), (2, Planned, Failure)] {
             terms.publish(Some(Term { epoch, until }));
-            assert_eq!(leadership.standing(epoch), Standing::Leading);
+            assert_eq!(leadership.term_state(epoch), TermState::Leading);
             leadership.step_down(first);
             leadership.step_down(second);
-            assert_eq!(leadership.standing(epoch), Standing::Stopping(first));
+            assert_eq!(leadership.term_state(epoch), TermState::Stopping(first));
         }
-        assert_eq!(leadership.standing(1), Standing::Over);
+        assert_eq!(leadership.term_state(1), TermState::Over);
     }
 }

@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 
 use super::context::Context;
 use super::job_status::Rounds;
-use super::leadership::{Halt, Standing, StopCause};
+use super::leadership::{Halt, StopCause, TermState};
 use super::runner::{JobPublisher, Runner};
 use super::schedule::{Ending, MIN_STORED_PERIOD, RoundRecord};
 use super::turns::Turn;
@@ -42,7 +42,7 @@ pub(super) async fn run(
             continue;
         }
         // A handover may have begun while the start was stored.
-        if context.standing(epoch) == Standing::Leading {
+        if context.term_state(epoch) == TermState::Leading {
             let attempt = runner.call(epoch).await?;
             schedule.end(attempt.ending, attempt.exit.describe());
             runner.report(&attempt, schedule.due_in());
@@ -213,7 +213,7 @@ impl<'a> Schedule<'a> {
         }
         let stop = self.context.leadership.stop_requested(self.epoch);
         let _ = timeout(AFTERMATH.min(self.due_in()), stop).await;
-        self.context.standing(self.epoch) == Standing::Stopping(StopCause::Failure)
+        self.context.term_state(self.epoch) == TermState::Stopping(StopCause::Failure)
     }
 
     /// Counts an attempt that has ended as lost too, because it may have cost its member the lead. Otherwise each new

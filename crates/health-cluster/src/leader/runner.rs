@@ -14,7 +14,7 @@ use super::attempt::{Attempt, Exit};
 use super::context::Context;
 use super::job::Job;
 use super::job_status::OwnJob;
-use super::leadership::{Halt, Standing, StopCause};
+use super::leadership::{Halt, StopCause, TermState};
 use super::schedule::Ending;
 use crate::clock::{millis, rfc3339};
 
@@ -47,13 +47,13 @@ impl<'a> Runner<'a> {
     /// The caller [reports](Self::report) the attempt, once it knows when the next one is due.
     pub(super) async fn call(&mut self, epoch: u64) -> Result<Attempt, Halt> {
         let exit = self.wait_for_exit(epoch).await;
-        let standing = self.context.standing(epoch);
+        let term_state = self.context.term_state(epoch);
         let was_dropped = matches!(exit, Exit::Timeout(_) | Exit::Dropped | Exit::TermOver);
         if was_dropped && self.context.leadership.is_retiring() {
             self.publisher.update(|job| job.was_dropped = true);
         }
-        let is_over = standing == Standing::Over || matches!(exit, Exit::TermOver);
-        let ending = exit.ending(standing);
+        let is_over = term_state == TermState::Over || matches!(exit, Exit::TermOver);
+        let ending = exit.ending(term_state);
         let attempt = Attempt { exit, ending };
         if is_over {
             self.report(&attempt, Duration::ZERO);
@@ -189,7 +189,7 @@ impl<'a> Runner<'a> {
             job = self.job.name,
             "the job is blocking its thread and cannot be cancelled; stepping down"
         );
-        if self.context.standing(epoch) == Standing::Leading {
+        if self.context.term_state(epoch) == TermState::Leading {
             // The other jobs are not to blame.
             self.context.leadership.step_down(StopCause::Planned);
         }

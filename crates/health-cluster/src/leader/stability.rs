@@ -49,10 +49,14 @@ impl Stability {
     }
 
     pub(crate) fn problem(&self, now: Duration) -> Option<String> {
-        let is_recent = |at: Duration| now < at + self.window;
+        let oldest = *self.changes.get(MAX_CHANGES - 1)?;
         let window = self.window;
-        is_recent(*self.changes.get(MAX_CHANGES - 1)?)
-            .then(|| format!("the leader changed {MAX_CHANGES} times within {window:?}"))
+        if now >= oldest + window {
+            return None;
+        }
+        Some(format!(
+            "the leader changed {MAX_CHANGES} times within {window:?}"
+        ))
     }
 }
 

@@ -5,13 +5,13 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{Health, Probe};
+use health_core::Probe;
 use tokio::time::sleep;
 
 use super::context::Context;
 use super::job::Job;
 use super::job_status::JobState;
-use super::leadership::{Halt, Standing};
+use super::leadership::{Halt, TermState};
 use super::periodic;
 use super::runner::Runner;
 use super::schedule::Ending;
@@ -23,8 +23,7 @@ const RECOVERY: Duration = Duration::from_secs(60);
 /// Runs `job` until the membership ends.
 pub(crate) async fn run(context: Arc<Context>, job: Job) {
     // Like a worker, a job waits for startup tasks such as a migration.
-    let is_starting = |health: Health| !health.verdict(Probe::Startup).passing;
-    while context.health.upgrade().is_some_and(is_starting) {
+    while is_starting(&context) {
         sleep(STARTUP_POLL).await;
     }
     let name = job.name.clone();
@@ -40,6 +39,11 @@ pub(crate) async fn run(context: Arc<Context>, job: Job) {
             .publisher
             .update(|job| job.state = JobState::default());
     }
+}
+
+fn is_starting(context: &Context) -> bool {
+    let health = context.health.upgrade();
+    health.is_some_and(|health| !health.verdict(Probe::Startup).passing)
 }
 
 /// Runs the job in one term.
@@ -63,7 +67,7 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, 
             sleep(recovery).await;
             backoff = lease / 2;
             // During a handover, the problem may be that the job is delaying it.
-            if context.standing(epoch) == Standing::Leading {
+            if context.term_state(epoch) == TermState::Leading {
                 publisher.clear_problem();
             }
             pending().await
