@@ -351,7 +351,10 @@ impl ClusterBuilder {
     ) -> Result<Option<((tokio::net::TcpListener, PeerTls), (String, String))>, JoinError> {
         let advertise = self.advertise.clone();
         let Some(address) = &self.peers else {
-            return advertise.map_or(Ok(None), |_| Err(JoinError::NoListener));
+            return match advertise {
+                Some(_) => Err(JoinError::NoListener),
+                None => Ok(None),
+            };
         };
         let failed = |error| JoinError::Listen(address.clone(), error);
         let socket = crate::listener::bind(address).await.map_err(failed)?;

@@ -291,9 +291,11 @@ impl Shared {
         let leader_jobs = state.leader_id().and_then(|leader| {
             let mut others = state.member_list.last_known();
             let other = others.find(|member| member.incarnation == leader.incarnation);
-            other
-                .map(|member| &member.jobs)
-                .or((*leader == self.me).then_some(&own_jobs))
+            match other {
+                Some(member) => Some(&member.jobs),
+                None if *leader == self.me => Some(&own_jobs),
+                None => None,
+            }
         });
         let grace = self.timings.lease + self.timings.interval * HANDOVER_INTERVALS;
         let cluster = &mut state.cluster_jobs;

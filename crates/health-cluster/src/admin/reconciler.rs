@@ -51,23 +51,16 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         shared.admin.wake_reconciler.notified().await;
         let now = shared.clock.now();
-        let (is_stored, is_on) = {
-            let mut applied = shared.admin.applied();
-            if applied.expiry.take_if(|expiry| *expiry <= now).is_some() {
-                let expired = applied.maintenance.expired();
-                set_maintenance(&shared, &mut applied, expired);
-                applied.is_stored = false;
-            }
-            (applied.is_stored, applied.maintenance.is_on())
-        };
+        expire_maintenance(&shared, now);
+        let is_stored = shared.admin.applied().is_stored;
+        let is_on = shared.admin.applied().maintenance.is_on();
         let is_leader = shared.leadership.epoch().is_some();
         let is_announced = announced(&shared) > shared.lock().notices.revision;
         let is_due = now >= next_poll && (is_leader || is_on);
         if is_stored && !is_announced && !is_due {
             continue;
         }
-        let is_gone = |name: &str| is_leader && !shared.lock().member_list.lists(name);
-        gone_since.retain(|(name, _), _| is_gone(name));
+        gone_since.retain(|(name, _), _| is_leader && is_gone(&shared, name));
         let expired = gone_since
             .iter()
             .filter(|(_, since)| now > **since + EXPIRY);
@@ -76,14 +69,30 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if let Ok(desired) = synchronize(&shared, &expired).await {
             next_poll = now + period;
             let unix_ms = Some(shared.clock.unix_ms());
-            let settings = desired.maintenance.into_iter();
-            gone_since = settings
-                .filter(|(name, setting)| is_gone(name) && setting.until_unix_ms <= unix_ms)
-                .map(|(name, setting)| (name, setting.version))
-                .map(|key| (key.clone(), gone_since.get(&key).copied().unwrap_or(now)))
-                .collect();
+            let before = std::mem::take(&mut gone_since);
+            for (name, setting) in desired.maintenance {
+                if is_leader && is_gone(&shared, &name) && setting.until_unix_ms <= unix_ms {
+                    let key = (name, setting.version);
+                    let since = before.get(&key).copied().unwrap_or(now);
+                    gone_since.insert(key, since);
+                }
+            }
         }
     }
+}
+
+/// Ends the maintenance of this member if its time is up.
+fn expire_maintenance(shared: &Shared, now: Duration) {
+    let mut applied = shared.admin.applied();
+    if applied.expiry.take_if(|expiry| *expiry <= now).is_some() {
+        let expired = applied.maintenance.expired();
+        set_maintenance(shared, &mut applied, expired);
+        applied.is_stored = false;
+    }
+}
+
+fn is_gone(shared: &Shared, name: &str) -> bool {
+    !shared.lock().member_list.lists(name)
 }
 
 /// The latest revision that a member has announced.
@@ -101,7 +110,8 @@ pub(super) async fn synchronize(
     let name = &shared.me.name;
     let announced = announced(shared);
     let own = shared.admin.applied().maintenance.clone();
-    let merge = |desired: &mut DesiredState| {
+    let store = store(shared);
+    let update = store.update(keys::DESIRED, |desired: &mut DesiredState| {
         desired
             .maintenance
             .retain(|name, setting| !expired.contains(&(name.clone(), setting.version)));
@@ -110,8 +120,8 @@ pub(super) async fn synchronize(
             desired.revise(announced);
         }
         desired.clone()
-    };
-    let desired = store(shared).update(keys::DESIRED, merge).await?;
+    });
+    let desired = update.await?;
     apply(shared, &desired, announced);
     Ok(desired)
 }

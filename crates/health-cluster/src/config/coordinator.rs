@@ -52,6 +52,11 @@ fn announced_revisions(shared: &Shared) -> BTreeMap<String, BTreeSet<u64>> {
 }
 
 /// The state for one document.
+/// Whether this member leads at this moment, and has read all heartbeats from the store.
+fn may_decide(shared: &Shared, source: Option<Source>) -> bool {
+    shared.leadership.epoch().is_some() && source == Some(Source::Store)
+}
+
 #[derive(Default)]
 struct Coordinator {
     /// The epoch and the announced revisions that the cache is known to cover.
@@ -84,7 +89,6 @@ impl Coordinator {
         if !has_store {
             return Ok(());
         }
-        let leads = || shared.leadership.epoch().is_some() && source == Some(Source::Store);
         let is_open =
             cached.proposal.is_some() || cached.bake.is_some() || self.unconfirmed.is_some();
         // A former leader may have died before it announced its last write.
@@ -92,7 +96,8 @@ impl Coordinator {
             || revisions
                 .difference(&self.revisions)
                 .any(|revision| *revision != cached.revision);
-        if !(is_stale || is_open && leads()) {
+        let must_read = is_stale || (is_open && may_decide(shared, source));
+        if !must_read {
             self.revisions = revisions;
             return Ok(());
         }
@@ -107,7 +112,7 @@ impl Coordinator {
         if self.active.0 != document.active.version {
             self.active = (document.active.version, shared.clock.now());
         }
-        if leads()
+        if may_decide(shared, source)
             && let Some(result) = self.decide(records, &mut document).await?
         {
             if let Err(error) = records.write(version.as_ref(), &mut document).await {

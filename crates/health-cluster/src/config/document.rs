@@ -132,8 +132,11 @@ impl Document {
         if self.active.version == version && self.bake.is_some() {
             return None;
         }
-        let is_of_version = |outcome: &&Outcome| outcome.version == Some(version);
-        Some(match self.outcomes.iter().find(is_of_version) {
+        let outcome = self
+            .outcomes
+            .iter()
+            .find(|outcome| outcome.version == Some(version));
+        Some(match outcome {
             Some(outcome) if outcome.has_passed => Ok(()),
             Some(outcome) if !outcome.reason.is_empty() => Err(outcome.reason.clone()),
             _ => Err(format!(
@@ -251,9 +254,12 @@ impl Document {
             ..Outcome::default()
         });
         // Aborted proposals must not displace the outcome that will hold the verdict of the active version.
-        let is_removable = |outcome: &Outcome| outcome.version != Some(self.active.version);
+        let active = Some(self.active.version);
         if self.outcomes.len() > MAX_OUTCOMES
-            && let Some(oldest) = self.outcomes.iter().rposition(is_removable)
+            && let Some(oldest) = self
+                .outcomes
+                .iter()
+                .rposition(|outcome| outcome.version != active)
         {
             self.outcomes.remove(oldest);
         }

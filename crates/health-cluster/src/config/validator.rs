@@ -64,10 +64,13 @@ impl<T: Default + DeserializeOwned + Send + 'static> Validator<T> {
             validate(&value).map(|()| value)
         });
         let (sender, receiver) = mpsc::channel();
-        // The future blocks instead of yielding, so one poll completes it.
-        let call = move || drop(parse.now_or_never().map(|result| sender.send(result)));
-        (self.spawn)(Box::new(call))
-            .map_err(|error| format!("cannot start a thread for the validator: {error}"))?;
+        let spawned = (self.spawn)(Box::new(move || {
+            // The future blocks instead of yielding, so one poll completes it.
+            if let Some(result) = parse.now_or_never() {
+                let _ = sender.send(result);
+            }
+        }));
+        spawned.map_err(|error| format!("cannot start a thread for the validator: {error}"))?;
         let result = wait(receiver)
             .await
             .ok_or_else(|| format!("the validator did not return within {TIMEOUT:?}"))?;

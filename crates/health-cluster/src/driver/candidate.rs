@@ -86,7 +86,7 @@ impl Callbacks for Candidate<'_> {
         (now >= since + self.shared.timings.lease).then_some(StopCause::Failure)
     }
 
-    /// The first candidates take turns to read often, so that one of them takes over at once when the leader hands over.
+    /// The first candidates take turns to read often, so that one of them takes over at once after a handover.
     fn pause(&self, pause: Duration) -> Duration {
         let shared = self.shared;
         let state = shared.lock();
@@ -98,10 +98,14 @@ impl Callbacks for Candidate<'_> {
         if self.fitness == Fitness::Unready {
             return pause;
         }
-        let others = || state.member_list.candidates(leader).take(SUCCESSORS);
-        let rank = others().filter(|other| **other < shared.me).count();
+        let others: Vec<_> = state
+            .member_list
+            .candidates(leader)
+            .take(SUCCESSORS)
+            .collect();
+        let rank = others.iter().filter(|&&other| *other < shared.me).count();
         let slot = (shared.timings.lease / 64).max(shared.timings.min_read_interval);
-        let candidates = others().count() + 1;
+        let candidates = others.len() + 1;
         let turn = next_turn(rank, candidates, slot, shared.clock.steady_unix_ms());
         turn.map_or(pause, |turn| turn.min(pause))
     }

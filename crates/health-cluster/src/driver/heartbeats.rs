@@ -26,6 +26,13 @@ pub(crate) struct Summary {
     aggregates: Aggregates,
 }
 
+impl Summary {
+    /// Whether this is the summary with this `revision` of the leader of `epoch`, or a later one of that leader.
+    fn covers(&self, epoch: u64, revision: u64) -> bool {
+        self.epoch == epoch && self.revision >= revision
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeats {
     /// The version of this member's record.
@@ -124,9 +131,11 @@ impl Heartbeats {
             return Ok(Some(Source::Summary));
         }
         let heartbeats: Vec<Heartbeat> = shared.store.list(keys::MEMBERS).await?;
-        // The store has lost its records since the write.
-        let is_mine = |heartbeat: &Heartbeat| heartbeat.member.incarnation == shared.me.incarnation;
-        if !heartbeats.iter().any(is_mine) {
+        let has_own_record = heartbeats
+            .iter()
+            .any(|heartbeat| heartbeat.member.incarnation == shared.me.incarnation);
+        if !has_own_record {
+            // The store has lost its records since the write.
             return Ok(None);
         }
         let mut state = shared.lock();
@@ -147,14 +156,12 @@ impl Heartbeats {
         let Some(revision) = lease_record.summary.filter(|_| shared.clock.now() < expiry) else {
             return false;
         };
-        let is_current =
-            |summary: &Summary| summary.epoch == lease_record.epoch && summary.revision >= revision;
-        if !is_current(&self.summary)
+        if !self.summary.covers(lease_record.epoch, revision)
             && let Ok(Some((_, summary))) = shared.store.get(keys::SUMMARY).await
         {
             self.summary = summary;
         }
-        is_current(&self.summary)
+        self.summary.covers(lease_record.epoch, revision)
     }
 
     /// Writes the summary if it has changed, and returns its epoch and revision. Without a summary the others read all

@@ -72,20 +72,17 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
     let state = &mut *shared.lock();
     let now = shared.clock.now();
     let mut faults = Vec::new();
-    let mut add = |check, members, message| {
-        faults.push(ClusterFault {
-            check,
-            members,
-            message,
-        });
-    };
     if let Some(size) = shared.size {
         let members = state.member_list.seen(state.source, now);
         let seen = members.len();
         let majority = size / 2 + 1;
         if seen < majority {
             let message = format!("sees {seen} of {size} members; a majority is {majority}");
-            add(Incident::QUORUM, members, message);
+            faults.push(ClusterFault {
+                check: Incident::QUORUM,
+                members,
+                message,
+            });
         }
     }
     let leader = state.live_leader(now);
@@ -93,17 +90,27 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
     let rivals = state
         .split_brain
         .observe(leader.as_ref(), received, shared.timings, now);
-    if let Some(((ours, _), (peer, theirs))) = leader.zip(rivals.first_key_value()) {
+    if let Some((ours, _)) = leader
+        && let Some((peer, theirs)) = rivals.first_key_value()
+    {
         let message = format!("follows the leader `{ours}`, but `{peer}` follows `{theirs}`");
         let members = rivals.into_keys().chain([shared.me.name.clone()]).collect();
-        add(Incident::SPLIT_BRAIN, members, message);
+        faults.push(ClusterFault {
+            check: Incident::SPLIT_BRAIN,
+            members,
+            message,
+        });
     }
     if let Some(divergence) = &state.aggregates.divergence {
         let names: Vec<_> = divergence.members.iter().map(String::as_str).collect();
         let names = names.join(", ");
         let height = divergence.height;
         let message = format!("found diverged state on {names} at height {height}");
-        add(Incident::DIGEST, divergence.members.clone(), message);
+        faults.push(ClusterFault {
+            check: Incident::DIGEST,
+            members: divergence.members.clone(),
+            message,
+        });
     }
     faults
 }

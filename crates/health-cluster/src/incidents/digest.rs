@@ -34,19 +34,13 @@ impl DigestHistory {
         let hash = digest(&SHA256, hash);
         let prefix = hash.as_ref().first_chunk();
         let hash = prefix.copied().map_or(0, u64::from_be_bytes);
-        let push = |digests: &mut Digests, shift: usize, limit| {
-            digests.split_off(&height);
-            let last_span = digests.keys().next_back().map(|last| last >> shift);
-            if last_span != Some(height >> shift) {
-                digests.insert(height, hash);
-            }
-            if digests.len() > limit {
-                digests.pop_first();
-            }
-        };
-        push(&mut self.recent, 0, MAX_RECENT);
+        self.recent.split_off(&height);
+        self.recent.insert(height, hash);
+        if self.recent.len() > MAX_RECENT {
+            self.recent.pop_first();
+        }
         for (level, checkpoints) in self.checkpoints.iter_mut().enumerate() {
-            push(checkpoints, level * 3, 2);
+            add_checkpoint(checkpoints, level, height, hash);
         }
         self.echoed.split_off(&height);
     }
@@ -57,13 +51,33 @@ impl DigestHistory {
 
     /// The digests for a heartbeat, given the heights of the other members.
     pub(crate) fn publish(&mut self, others: &BTreeSet<u64>) -> Digests {
-        let known = |height: &u64| {
-            let hash = self.recent.get(height).or(self.echoed.get(height))?;
-            Some((*height, *hash))
-        };
-        self.echoed = others.iter().filter_map(known).take(MAX_ECHOED).collect();
+        self.echoed = others
+            .iter()
+            .filter_map(|&height| Some((height, self.hash_at(height)?)))
+            .take(MAX_ECHOED)
+            .collect();
         let all = self.checkpoints.iter().flatten().chain(&self.echoed);
         all.map(|(height, hash)| (*height, *hash)).collect()
+    }
+
+    fn hash_at(&self, height: u64) -> Option<u64> {
+        self.recent
+            .get(&height)
+            .or(self.echoed.get(&height))
+            .copied()
+    }
+}
+
+/// Adds a digest to the `checkpoints` of a `level` if it is the first in its span, and keeps the last two.
+fn add_checkpoint(checkpoints: &mut Digests, level: usize, height: u64, hash: u64) {
+    checkpoints.split_off(&height);
+    let shift = level * 3;
+    let last_span = checkpoints.keys().next_back().map(|last| last >> shift);
+    if last_span != Some(height >> shift) {
+        checkpoints.insert(height, hash);
+    }
+    if checkpoints.len() > 2 {
+        checkpoints.pop_first();
     }
 }
 
@@ -75,37 +89,67 @@ pub(crate) struct Divergence {
     pub(crate) members: BTreeSet<String>,
 }
 
+/// The hash that one member has published for a height.
+struct Sample<'a> {
+    member: &'a str,
+    hash: u64,
+    /// All digests of the member.
+    digests: &'a Digests,
+}
+
 /// Finds the disputed height that most members have published.
 pub(crate) fn compare(members: &[(&str, &Digests)]) -> Option<Divergence> {
     let mut heights = BTreeMap::<u64, Vec<_>>::new();
-    for (name, digests) in members {
-        for (height, hash) in *digests {
-            let votes = heights.entry(*height).or_default();
-            votes.push((*name, *hash, *digests));
+    for &(member, digests) in members {
+        for (&height, &hash) in digests {
+            let samples = heights.entry(height).or_default();
+            samples.push(Sample {
+                member,
+                hash,
+                digests,
+            });
         }
     }
-    let disputed = heights.into_iter().filter_map(|(height, votes)| {
-        let mut counts = BTreeMap::<u64, usize>::new();
-        for (_, hash, _) in &votes {
-            *counts.entry(*hash).or_default() += 1;
+    let mut disputed = Vec::new();
+    for (height, samples) in heights {
+        let members = outliers(&samples);
+        if !members.is_empty() {
+            disputed.push((samples.len(), Divergence { height, members }));
         }
-        let majority = counts
-            .into_iter()
-            .find_map(|(hash, count)| (count * 2 > votes.len()).then_some(hash));
-        let outliers = votes.iter().filter(|(_, hash, ours)| {
-            Some(*hash) != majority
-                && votes.iter().any(|(_, other, theirs)| {
-                    other != hash
-                        && majority.is_none_or(|majority| majority == *other)
-                        && still_differ(ours, theirs)
-                })
-        });
-        let members: BTreeSet<_> = outliers.map(|(name, ..)| (*name).to_owned()).collect();
-        (!members.is_empty()).then_some((votes.len(), Divergence { height, members }))
-    });
+    }
     disputed
-        .max_by_key(|(votes, _)| *votes)
+        .into_iter()
+        .max_by_key(|(samples, _)| *samples)
         .map(|(_, divergence)| divergence)
+}
+
+/// The members that still differ from a member of the majority, or from any member if there is no majority.
+fn outliers(samples: &[Sample<'_>]) -> BTreeSet<String> {
+    let majority = majority_hash(samples);
+    let mut outliers = BTreeSet::new();
+    for ours in samples.iter().filter(|ours| Some(ours.hash) != majority) {
+        let differs = samples.iter().any(|theirs| {
+            theirs.hash != ours.hash
+                && majority.is_none_or(|majority| majority == theirs.hash)
+                && still_differ(ours.digests, theirs.digests)
+        });
+        if differs {
+            outliers.insert(ours.member.to_owned());
+        }
+    }
+    outliers
+}
+
+/// The hash that more than half of the samples have.
+fn majority_hash(samples: &[Sample<'_>]) -> Option<u64> {
+    let mut counts = BTreeMap::<u64, usize>::new();
+    for sample in samples {
+        *counts.entry(sample.hash).or_default() += 1;
+    }
+    counts
+        .into_iter()
+        .find(|(_, count)| count * 2 > samples.len())
+        .map(|(hash, _)| hash)
 }
 
 /// Compares the greatest common height, because a member that was repaired keeps its old checkpoints.

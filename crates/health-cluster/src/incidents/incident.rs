@@ -88,33 +88,40 @@ impl Incidents {
 
     /// The incidents that `members` show.
     pub(crate) fn list(&self, members: &[Member], wall: SystemTime) -> Vec<Incident> {
-        let present = || members.iter().filter(|member| member.is_present());
+        let present = members.iter().filter(|member| member.is_present());
+        let running_members = count(present.clone());
         let mut failing = BTreeMap::<&String, BTreeSet<&String>>::new();
-        for member in present() {
+        for member in present {
             for check in &member.failing {
                 failing.entry(check).or_default().insert(&member.id);
             }
         }
-        let several = failing
-            .into_iter()
-            .filter(|(_, names)| names.len() >= MIN_MEMBERS);
-        let of = count(present());
-        let incident = |check: &str, members, message| Incident {
-            check: check.to_owned(),
-            members,
-            message,
-            running_members: of,
-            since: self.open.get(check).map_or(wall, |open| open.since),
-        };
-        let checks = several.map(|(check, names)| {
-            let message = format!("fails on {} of {of} members", names.len());
-            incident(check, names.into_iter().cloned().collect(), message)
-        });
-        let faults = self.faults.iter().map(|fault| {
-            let members = fault.members.iter().cloned().collect();
-            incident(fault.check, members, fault.message.clone())
-        });
-        checks.chain(faults).collect()
+        let mut incidents = Vec::new();
+        for (check, names) in failing {
+            if names.len() >= MIN_MEMBERS {
+                incidents.push(Incident {
+                    check: check.clone(),
+                    message: format!("fails on {} of {running_members} members", names.len()),
+                    members: names.into_iter().cloned().collect(),
+                    running_members,
+                    since: self.open_since(check).unwrap_or(wall),
+                });
+            }
+        }
+        for fault in &self.faults {
+            incidents.push(Incident {
+                check: fault.check.to_owned(),
+                message: fault.message.clone(),
+                members: fault.members.iter().cloned().collect(),
+                running_members,
+                since: self.open_since(fault.check).unwrap_or(wall),
+            });
+        }
+        incidents
+    }
+
+    fn open_since(&self, check: &str) -> Option<SystemTime> {
+        self.open.get(check).map(|open| open.since)
     }
 
     /// Updates the incidents from `members`. Returns the changes to log if this member `is_logger`.

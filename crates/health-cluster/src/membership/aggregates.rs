@@ -27,10 +27,10 @@ impl Aggregates {
         let ready = live.iter().filter(|heartbeat| heartbeat.member.ready);
         let mut latencies: Vec<_> = ready.filter_map(|heartbeat| heartbeat.latency).collect();
         latencies.sort_unstable();
-        self.usual_latency = latencies.get(size / 2).map(|new| {
-            let is_close = |old: &Duration| old.abs_diff(*new) <= (*old / 4).max(LATENCY_NOISE);
-            self.usual_latency.filter(is_close).unwrap_or(*new)
-        });
+        self.usual_latency = match (self.usual_latency, latencies.get(size / 2).copied()) {
+            (Some(old), Some(new)) if is_noise(old, new) => Some(old),
+            (_, new) => new,
+        };
 
         let digests: Vec<_> = live
             .iter()
@@ -41,6 +41,11 @@ impl Aggregates {
             old.filter(|old| old.members == new.members).unwrap_or(new)
         });
     }
+}
+
+/// Whether a change of the latency is too small to publish.
+fn is_noise(old: Duration, new: Duration) -> bool {
+    old.abs_diff(new) <= (old / 4).max(LATENCY_NOISE)
 }
 
 #[cfg(test)]

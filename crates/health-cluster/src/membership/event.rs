@@ -52,16 +52,19 @@ impl EventTracker {
         present.sort_by_cached_key(|id| (id.name.clone(), !self.present.contains(id)));
         present.dedup_by(|a, b| a.name == b.name);
         let present = BTreeSet::from_iter(present);
-        let name = |id: &MemberId| id.name.clone();
-        let left = self.present.difference(&present).map(name);
-        let left = left.map(|member| ClusterEvent::Left { member });
-        let joined = present.difference(&self.present).map(name);
-        let joined = joined.map(|member| ClusterEvent::Joined { member });
-        let changed = (leader != self.leader).then(|| {
+        let mut events = Vec::new();
+        for id in self.present.difference(&present) {
+            let member = id.name.clone();
+            events.push(ClusterEvent::Left { member });
+        }
+        for id in present.difference(&self.present) {
+            let member = id.name.clone();
+            events.push(ClusterEvent::Joined { member });
+        }
+        if leader != self.leader {
             let (leader, epoch) = leader.clone().unzip();
-            ClusterEvent::LeaderChanged { leader, epoch }
-        });
-        let events = left.chain(joined).chain(changed).collect();
+            events.push(ClusterEvent::LeaderChanged { leader, epoch });
+        }
         *self = Self { present, leader };
         events
     }

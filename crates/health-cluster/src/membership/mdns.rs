@@ -58,8 +58,7 @@ impl Mdns {
     }
 
     fn start(health: &Health, service: &str) -> Result<Self, BoxError> {
-        let is_allowed = |character: char| character.is_ascii_alphanumeric() || character == '-';
-        if !(1..=15).contains(&service.len()) || !service.chars().all(is_allowed) {
+        if !is_valid_service_name(service) {
             return Err("expected a name of 1 to 15 letters, digits and hyphens".into());
         }
         let domain = format!("_{service}._udp.local.");
@@ -92,6 +91,13 @@ impl Discovery for Mdns {
             .map_err(|_| "the mDNS responder has stopped")?;
         Ok(self.0.borrow().values().cloned().collect())
     }
+}
+
+fn is_valid_service_name(name: &str) -> bool {
+    (1..=15).contains(&name.len())
+        && name
+            .chars()
+            .all(|character| character.is_ascii_alphanumeric() || character == '-')
 }
 
 async fn collect(events: Receiver<ServiceEvent>, instances: &watch::Sender<Instances>) {

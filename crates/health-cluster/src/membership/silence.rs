@@ -39,12 +39,20 @@ impl SilentMembers {
             }
         }
         if self.0.len() > members.len() + MAX_FORMER_MEMBERS {
-            let is_former = |name: &String| members.iter().all(|member| member.id != *name);
-            if let Some(oldest) = self.0.iter().position(is_former) {
-                self.0.remove(oldest);
-            }
+            self.forget_oldest_former_member(members);
         }
         changes
+    }
+
+    /// Removes the oldest name that is not among `members`.
+    fn forget_oldest_former_member(&mut self, members: &[Member]) {
+        let oldest = self
+            .0
+            .iter()
+            .position(|name| members.iter().all(|member| member.id != *name));
+        if let Some(oldest) = oldest {
+            self.0.remove(oldest);
+        }
     }
 }
 

@@ -165,9 +165,10 @@ impl StoreClient {
             Some(refusal) => MAX_BACKOFF.min(refusal.backoff * 2),
             None => MIN_BACKOFF,
         };
-        let timed_out =
-            |_| StoreError::Unavailable(format!("no response within {:.0?}", self.limit).into());
-        let result = timeout(self.limit, call).await.map_err(timed_out)?;
+        let Ok(result) = timeout(self.limit, call).await else {
+            let message = format!("no response within {:.0?}", self.limit);
+            return Err(StoreError::Unavailable(message.into()));
+        };
         if let Err(StoreError::Refused(error)) = &result {
             let refusal = Refusal {
                 message: error.to_string(),

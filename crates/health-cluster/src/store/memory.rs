@@ -46,9 +46,10 @@ impl MemoryStore {
     ) -> Result<MutexGuard<'_, State>, StoreError> {
         let state = lock(&self.0);
         let version = state.records.get(key).map(|record| &record.version);
-        (version == expected)
-            .then_some(state)
-            .ok_or(StoreError::Conflict)
+        if version != expected {
+            return Err(StoreError::Conflict);
+        }
+        Ok(state)
     }
 }
 

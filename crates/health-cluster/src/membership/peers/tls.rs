@@ -43,7 +43,7 @@ impl PeerTls {
     pub(crate) fn generate() -> Result<Self, BoxError> {
         let generated = rcgen::generate_simple_self_signed(["health-cluster".to_owned()])?;
         let certificate = generated.cert.der();
-        let key = || PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into());
+        let key = PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into());
         let installed = CryptoProvider::get_default().cloned();
         let provider = installed
             .or_else(|| PROVIDERS.first().map(|create| create().into()))
@@ -57,12 +57,12 @@ impl PeerTls {
             .with_protocol_versions(&[&TLS13])?
             .dangerous()
             .with_custom_certificate_verifier(verifier.clone())
-            .with_client_auth_cert(vec![certificate.clone()], key())?;
+            .with_client_auth_cert(vec![certificate.clone()], key.clone_key())?;
         client.resumption = Resumption::disabled();
         let mut server = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])?
             .with_client_cert_verifier(verifier)
-            .with_single_cert(vec![certificate.clone()], key())?;
+            .with_single_cert(vec![certificate.clone()], key)?;
         server.send_tls13_tickets = 0;
         Ok(Self {
             fingerprint: fingerprint(certificate),
@@ -79,7 +79,9 @@ impl PeerTls {
     ) -> io::Result<TlsStream<TcpStream>> {
         let name = stream.peer_addr()?.ip().into();
         let stream = self.connector.connect(name, stream).await?.into();
-        identify(&stream, |found| (found == expected).then_some(()))?;
+        if peer_fingerprint(&stream)? != expected {
+            return Err(unknown_certificate());
+        }
         Ok(stream)
     }
 
@@ -90,29 +92,28 @@ impl PeerTls {
         owner: impl FnOnce(&str) -> Option<T>,
     ) -> io::Result<(TlsStream<TcpStream>, T)> {
         let stream = self.acceptor.accept(stream).await?.into();
-        let owner = identify(&stream, owner)?;
+        let owner = owner(&peer_fingerprint(&stream)?).ok_or_else(unknown_certificate)?;
         Ok((stream, owner))
     }
 }
 
-fn identify<T>(
-    stream: &TlsStream<TcpStream>,
-    owner: impl FnOnce(&str) -> Option<T>,
-) -> io::Result<T> {
+fn peer_fingerprint(stream: &TlsStream<TcpStream>) -> io::Result<String> {
     let (_, connection) = stream.get_ref();
-    let certificate = connection.peer_certificates().and_then(<[_]>::first);
-    certificate
-        .and_then(|certificate| owner(&fingerprint(certificate)))
-        .ok_or_else(|| {
-            io::Error::other("the peer's certificate does not match the fingerprint in the store")
-        })
+    match connection.peer_certificates() {
+        Some([certificate, ..]) => Ok(fingerprint(certificate)),
+        _ => Err(unknown_certificate()),
+    }
+}
+
+fn unknown_certificate() -> io::Error {
+    io::Error::other("the peer's certificate does not match the fingerprint in the store")
 }
 
 fn fingerprint(certificate: &CertificateDer<'_>) -> String {
     hex::encode(digest(&SHA256, certificate))
 }
 
-/// Verifies the signature of the handshake, and leaves the certificate to [`identify`].
+/// Verifies the signature of the handshake, and leaves the certificate to the comparison of its fingerprint.
 #[derive(Debug)]
 struct SignatureVerifier(WebPkiSupportedAlgorithms);
 
