@@ -114,9 +114,10 @@ fn instant() -> Instant {
 #[cfg(any(target_os = "linux", target_os = "android"))]
 fn suspended() -> Duration {
     use rustix::time::{ClockId, clock_gettime};
-    let read = |clock| Duration::try_from(clock_gettime(clock)).unwrap_or_default();
-    let with_suspensions = read(ClockId::Boottime);
-    with_suspensions.saturating_sub(read(ClockId::Monotonic))
+    let with_suspensions = Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default();
+    let without_suspensions =
+        Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap_or_default();
+    with_suspensions.saturating_sub(without_suspensions)
 }
 
 #[cfg(not(any(target_os = "linux", target_os = "android")))]

@@ -75,10 +75,9 @@ pub(crate) async fn flush(shared: &Shared) -> Result<(), StoreError> {
         }
         Ok(())
     };
-    let timed_out = |_| StoreError::Unavailable("timed out waiting for the store".into());
     timeout(shared.timings.lease * 2, work)
         .await
-        .map_err(timed_out)?
+        .map_err(|_| StoreError::Unavailable("timed out waiting for the store".into()))?
 }
 
 /// Appends queued actions with one compare-and-set.
@@ -125,6 +124,13 @@ fn key(segment: u64) -> String {
     format!("{}{segment:010}", keys::AUDIT)
 }
 
+/// The segment that has exactly this [`key`].
+fn parse_key(name: &str) -> Option<u64> {
+    let segment: u32 = name.strip_prefix(keys::AUDIT)?.parse().ok()?;
+    let segment = u64::from(segment);
+    (name == key(segment)).then_some(segment)
+}
+
 type Snapshot = (Segments, BTreeMap<u64, Version>);
 
 /// Reads the `latest` segment if it still has room, and otherwise all segments.
@@ -143,12 +149,17 @@ async fn read_end(shared: &Shared, latest: Option<u64>) -> Result<Snapshot, Stor
 
 async fn read_all(shared: &Shared) -> Result<Snapshot, StoreError> {
     let records = store(shared).records(keys::AUDIT).await?;
-    let segments = records.into_iter().filter_map(|(name, record)| {
-        let segment = u64::from(name.strip_prefix(keys::AUDIT)?.parse::<u32>().ok()?);
+    let mut segments = Segments::new();
+    let mut versions = BTreeMap::new();
+    for (name, record) in records {
+        let Some(segment) = parse_key(&name) else {
+            continue;
+        };
         let entries: Vec<Entry> = serde_json::from_slice(&record.value).unwrap_or_default();
-        (name == key(segment)).then_some(((segment, entries), (segment, record.version)))
-    });
-    Ok(segments.unzip())
+        segments.insert(segment, entries);
+        versions.insert(segment, record.version);
+    }
+    Ok((segments, versions))
 }
 
 async fn fetch_recent(shared: &Shared, newest: u64) -> Result<(), StoreError> {
@@ -166,8 +177,10 @@ async fn fetch_recent(shared: &Shared, newest: u64) -> Result<(), StoreError> {
 /// Reads the whole log, with this member's queued actions if the store accepts them.
 async fn read_for_operator(shared: &Shared) -> Result<Segments, String> {
     let _ = flush(shared).await;
-    let failed = |error| format!("cannot read the audit log from the store: {error}");
-    Ok(read_all(shared).await.map_err(failed)?.0)
+    match read_all(shared).await {
+        Ok((segments, _)) => Ok(segments),
+        Err(error) => Err(format!("cannot read the audit log from the store: {error}")),
+    }
 }
 
 pub(super) async fn show(shared: Arc<Shared>, _: Value) -> Result<Value, String> {

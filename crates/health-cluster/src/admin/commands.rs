@@ -27,14 +27,10 @@ pub(crate) struct AdminExtension(pub(crate) Arc<Shared>);
 impl Extension for AdminExtension {
     fn commands(&self) -> Vec<Command> {
         let me = self.0.me.name.clone();
-        let is_forced_here = move |arguments: &Value| {
-            MaintenanceRequest::deserialize(arguments)
-                .is_ok_and(|request| request.force && request.is_for(&me))
-        };
         vec![
             self.command("members", Role::Viewer, members),
             self.command(MaintenanceRequest::COMMAND, Role::Operator, maintenance)
-                .urgent_if(is_forced_here),
+                .urgent_if(move |arguments| is_forced_on(&me, arguments)),
             self.command("step-down", Role::Operator, step_down),
             self.command("audit-show", Role::Viewer, audit::show),
             self.command("audit-verify", Role::Viewer, audit::verify),
@@ -66,6 +62,12 @@ impl AdminExtension {
             handler(Arc::clone(&shared), arguments).map_err(CommandError::new)
         })
     }
+}
+
+/// Whether `arguments` request the forced maintenance of the member `name`.
+fn is_forced_on(name: &str, arguments: &Value) -> bool {
+    MaintenanceRequest::deserialize(arguments)
+        .is_ok_and(|request| request.force && request.is_for(name))
 }
 
 #[allow(clippy::unused_async, reason = "a handler returns a future")]
@@ -181,37 +183,47 @@ async fn change(
     shared: &Shared,
     edit: impl Fn(&mut DesiredState, &[Member]) -> Result<(), String>,
 ) -> Result<DesiredState, String> {
-    let store = store(shared);
     let may_be_stored = AtomicBool::new(false);
-    let attempt = || async {
-        let announced = reconciler::announced(shared);
-        let stored = store.load::<DesiredState>(keys::DESIRED).await;
-        let (version, mut desired) = stored.map_err(store_failed)?;
-        edit(&mut desired, &read_members(shared).await?)?;
-        desired.revise(announced);
-        let before = may_be_stored.swap(true, Ordering::Relaxed);
-        let written = store.put(keys::DESIRED, version.as_ref(), &desired);
-        match written.await {
-            Ok(_) => {
-                reconciler::apply(shared, &desired, announced);
-                Ok(Some(desired))
-            }
-            Err(StoreError::Unavailable(_)) => Ok(None),
-            Err(error) => {
-                may_be_stored.store(before, Ordering::Relaxed);
-                match error {
-                    StoreError::Conflict => Ok(None),
-                    error => Err(store_failed(error)),
-                }
-            }
-        }
-    };
-    let result = poll(shared, || async { attempt().await.transpose() }).await;
+    let result = poll(shared, || async {
+        try_change(shared, &edit, &may_be_stored).await.transpose()
+    })
+    .await;
     match result.unwrap_or_else(|| Err("timed out writing to the store".to_owned())) {
         Err(error) if may_be_stored.into_inner() => Err(format!(
             "{error}; the change may have been stored, so check the members"
         )),
         result => result,
+    }
+}
+
+/// Makes one attempt of a [`change`], and returns `None` if it must be repeated. `may_be_stored` stays set after a
+/// write whose result is unknown, even if the attempt is cancelled.
+async fn try_change(
+    shared: &Shared,
+    edit: &impl Fn(&mut DesiredState, &[Member]) -> Result<(), String>,
+    may_be_stored: &AtomicBool,
+) -> Result<Option<DesiredState>, String> {
+    let store = store(shared);
+    let announced = reconciler::announced(shared);
+    let stored = store.load::<DesiredState>(keys::DESIRED).await;
+    let (version, mut desired) = stored.map_err(store_failed)?;
+    edit(&mut desired, &read_members(shared).await?)?;
+    desired.revise(announced);
+    let before = may_be_stored.swap(true, Ordering::Relaxed);
+    let written = store.put(keys::DESIRED, version.as_ref(), &desired);
+    match written.await {
+        Ok(_) => {
+            reconciler::apply(shared, &desired, announced);
+            Ok(Some(desired))
+        }
+        Err(StoreError::Unavailable(_)) => Ok(None),
+        Err(error) => {
+            may_be_stored.store(before, Ordering::Relaxed);
+            match error {
+                StoreError::Conflict => Ok(None),
+                error => Err(store_failed(error)),
+            }
+        }
     }
 }
 
@@ -238,11 +250,10 @@ async fn read_members(shared: &Shared) -> Result<Vec<Member>, String> {
 async fn wait_for_heartbeat(shared: &Shared, name: &str, version: u64) -> Option<Heartbeat> {
     let prefix = format!("{}{name}/", keys::MEMBERS);
     let heartbeat = poll(shared, || async {
-        let heartbeats = store(shared).list(&prefix).await;
-        let confirms = |heartbeat: &Heartbeat| {
+        let heartbeats: Vec<Heartbeat> = store(shared).list(&prefix).await.ok()?;
+        heartbeats.into_iter().find(|heartbeat| {
             heartbeat.member.id == name && heartbeat.notices.maintenance >= version
-        };
-        heartbeats.ok()?.into_iter().find(confirms)
+        })
     })
     .await?;
     let member_list = &mut shared.lock().member_list;

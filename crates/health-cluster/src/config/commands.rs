@@ -196,15 +196,18 @@ fn parse(text: &str) -> Result<Box<RawValue>, String> {
             text.len()
         ));
     }
-    let malformed = |error| format!("the document is not valid JSON: {error}");
     // Unlike `RawValue`, `Value` limits the depth and the range of numbers.
-    let value: Value = serde_json::from_str(text).map_err(malformed)?;
+    let value: Value = parse_json(text)?;
     if value.is_null() {
         return Err(
             "the document is null; to restore the default, roll back to version 0".to_owned(),
         );
     }
-    serde_json::from_str(text).map_err(malformed)
+    parse_json(text)
+}
+
+fn parse_json<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, String> {
+    serde_json::from_str(text).map_err(|error| format!("the document is not valid JSON: {error}"))
 }
 
 /// Reads a document that a member uses. A misspelt name leaves no trace.

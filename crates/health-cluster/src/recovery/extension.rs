@@ -22,9 +22,12 @@ pub(super) struct ActionState {
 impl Extension for RecoveryExtension {
     fn metrics(&self) -> Vec<Metric> {
         let actions = lock(&self.0);
-        let checks = || actions.iter().map(|(check, action)| ([check], action));
-        let failing = checks().map(|(labels, action)| (labels, action.failing));
-        let runs = checks().map(|(labels, action)| (labels, action.runs.into()));
+        let failing = actions
+            .iter()
+            .map(|(check, action)| ([check], action.failing));
+        let runs = actions
+            .iter()
+            .map(|(check, action)| ([check], action.runs.into()));
         vec![
             Metric::gauge(
                 "health_cluster_failing_ratio",

@@ -29,6 +29,18 @@ pub(crate) struct Cooldowns {
     ends: BTreeMap<String, u64>,
 }
 
+impl Cooldowns {
+    /// Starts the cooldown `key` unless it is still running, and returns whether it did. Removes those that are over.
+    fn start(&mut self, key: &str, now_ms: u64, end_ms: u64) -> bool {
+        self.ends.retain(|_, end| *end > now_ms);
+        if self.ends.contains_key(key) {
+            return false;
+        }
+        self.ends.insert(key.to_owned(), end_ms);
+        true
+    }
+}
+
 impl Cluster {
     /// Registers a recovery action, which runs in the background whenever its failure occurs.
     ///
@@ -184,14 +196,12 @@ impl Runner {
             }
         }
         let end = add(now, recovery.cooldown);
-        let start = |Cooldowns { ends }: &mut Cooldowns| {
-            ends.retain(|_, end| *end > now);
-            let is_over = !ends.contains_key(&key);
-            ends.entry(key.clone()).or_insert(end);
-            is_over
-        };
-        let started = shared.store.update(keys::COOLDOWNS, start).await;
-        started.unwrap_or(false)
+        let started = shared
+            .store
+            .update(keys::COOLDOWNS, |cooldowns: &mut Cooldowns| {
+                cooldowns.start(&key, now, end)
+            });
+        started.await.unwrap_or(false)
     }
 
     /// Unix time that never goes back, so that setting the clock back does not extend a cooldown.
