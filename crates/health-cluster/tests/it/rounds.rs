@@ -1,6 +1,7 @@
 //! A periodic job runs once per period across the cluster, and its last result is reported.
 
 use std::future::pending;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -35,6 +36,8 @@ struct Fleet {
     plan: Arc<Mutex<Plan>>,
     /// The member and the minute of each round, such as `a@20`.
     starts: Arc<Mutex<Vec<String>>>,
+    /// Whether any round has returned `Ok`.
+    has_succeeded: Arc<AtomicBool>,
 }
 
 impl Fleet {
@@ -45,6 +48,7 @@ impl Fleet {
             begin: Instant::now(),
             plan: Arc::new(Mutex::new(plan)),
             starts: Arc::default(),
+            has_succeeded: Arc::default(),
         }
     }
 
@@ -72,7 +76,10 @@ impl Fleet {
         }
         let plan = *self.plan.lock().unwrap();
         match plan {
-            Plan::Succeed => Ok(()),
+            Plan::Succeed => {
+                self.has_succeeded.store(true, Ordering::Relaxed);
+                Ok(())
+            }
             Plan::Fail => Err("no such table".into()),
             Plan::Panic => panic!("a bug"),
             Plan::Hang => pending().await,
@@ -125,7 +132,8 @@ async fn a_failed_round_is_repeated_with_backoff_and_is_reported_until_it_succee
         (Plan::Panic, "panicked", "a@0 a@4 a@10 b@17"),
         (Plan::Hang, "exceeded its timeout of 5m", "a@0 a@10 b@20"),
     ] {
-        let message = format!("the job `import` {message} on `a`, and the next attempt is due");
+        let failure = format!("the job `import` {message} on `a`");
+        let message = format!("{failure}, and the next attempt is due");
         let fleet = Fleet::new(plan);
         let (a_node, a) = fleet.join("a", PERIOD).await;
         let (b, _) = fleet.join("b", PERIOD).await;
@@ -141,8 +149,17 @@ async fn a_failed_round_is_repeated_with_backoff_and_is_reported_until_it_succee
             assert_degraded(&web, &message);
             sleep(SECOND / 2).await;
         }
-        fleet.at_minute(18).await;
-        assert_degraded(&web, "`import`");
+        // The failure is reported throughout the takeover, and while `b` repeats the round.
+        while !fleet.has_succeeded.load(Ordering::Relaxed) {
+            assert_degraded(&b, &failure);
+            assert_degraded(&web, &failure);
+            assert!(
+                fleet.begin.elapsed() < MINUTE * 28,
+                "no round has succeeded"
+            );
+            sleep(SECOND / 2).await;
+        }
+        assert!(fleet.begin.elapsed() > MINUTE * 18);
         fleet.at_minute(28).await;
         assert_eq!(fleet.starts(), starts);
         for node in [b, web] {
