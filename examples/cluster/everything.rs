@@ -4,6 +4,9 @@
 //! ```sh
 //! DATABASE_URL=postgres://app@localhost/app HEALTH_TOKEN=0123456789abcdef cargo run --example everything
 //! ```
+//!
+//! If the database has standbys, set `STANDBYS` to their number, and grant the role `pg_monitor` to its user. A missing
+//! standby then raises an alert.
 
 use std::error::Error;
 use std::process::ExitCode;
@@ -21,13 +24,13 @@ use tokio::net::TcpListener;
 #[tokio::main]
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
-    let secs = Duration::from_secs;
-    let variable =
-        |name| std::env::var(name).map_err(|_| format!("the variable {name} is not set"));
     let url = variable("DATABASE_URL")?;
     let token = Token::new(&variable("HEALTH_TOKEN")?)?;
     let address = variable("LISTEN").unwrap_or("127.0.0.1:8080".into());
     let peers = variable("PEER_LISTEN").unwrap_or("[::]:7800".into());
+    let standbys: usize = variable("STANDBYS")
+        .map_or(Ok(0), |text| text.parse())
+        .map_err(|error| format!("invalid STANDBYS: {error}"))?;
 
     let health = Health::new();
     let store = PostgresStore::connect(&url, "everything")?;
@@ -35,23 +38,22 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
         .listen_for_peers(peers)
         .join(store)
         .await?;
-    let announce = Job::every("announce", secs(30), |round| async move {
+    let announce = Job::every("announce", Duration::from_secs(30), |round| async move {
         tracing::info!("leading in epoch {}", round.epoch());
     });
-    cluster.spawn_job(announce.timeout(secs(60)))?;
+    cluster.spawn_job(announce.timeout(Duration::from_mins(1)))?;
 
     // A replica that alone loses the database becomes unready, and restarts. In a shared outage all keep serving.
-    let database = PostgresCheck::connect(&url)?.interval(secs(2));
+    let database = PostgresCheck::connect(&url)?.interval(Duration::from_secs(2));
     health.register(database.critical().within(Budget::new(0.3)))?;
 
     let shutdown = Shutdown::builder(&health)
-        .on_critical_failure(CriticalPolicy::after(secs(20)))
+        .on_critical_failure(CriticalPolicy::after(Duration::from_secs(20)))
         .install()?;
-    shutdown.spawn_worker("cleanup", secs(60), clean_up)?;
+    shutdown.spawn_worker("cleanup", Duration::from_mins(1), clean_up)?;
 
-    // The database user needs the role `pg_monitor`. The primary should have one standby.
     let lag = LagMonitor::new(&health)?;
-    lag.poll("primary", PostgresPrimary::connect(&url, 1)?)
+    lag.poll("primary", PostgresPrimary::connect(&url, standbys)?)
         .start()?;
 
     let endpoints = HealthService::builder(&health)
@@ -72,6 +74,10 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
         .serve(|stop| server.with_graceful_shutdown(stop))
         .await;
     Ok(report.exit_process())
+}
+
+fn variable(name: &str) -> Result<String, String> {
+    std::env::var(name).map_err(|_| format!("the variable {name} is not set"))
 }
 
 async fn clean_up(mut worker: Worker) {

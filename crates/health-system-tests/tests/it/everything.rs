@@ -44,6 +44,7 @@ async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
             .env("HOSTNAME", "a")
             .env("LISTEN", format!("127.0.0.1:{port}"))
             .env("PEER_LISTEN", "127.0.0.1:0")
+            .env("STANDBYS", "1")
             .env_remove("RUST_LOG");
         command
     });
