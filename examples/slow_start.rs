@@ -35,8 +35,9 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
         .with_health(HealthService::builder(&health).details());
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on http://{}", listener.local_addr()?);
-    let server = |stop| axum::serve(listener, app).with_graceful_shutdown(stop);
-    let report = shutdown.serve(server).await;
+    let report = shutdown
+        .serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop))
+        .await;
     Ok(report.exit_process())
 }
 

@@ -14,7 +14,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Only for the admin sockets in the temporary directory.
 const TOKEN: &str = "the-token-of-the-operator-in-this-demo";
 const IDS: [&str; 3] = ["a", "b", "c"];
@@ -40,20 +40,25 @@ pub(crate) async fn run(keep: bool) -> Result<(), Box<dyn Error>> {
     killed.child.wait().await?;
     println!("{leader} is started again");
     replicas.push(Process::start(killed.id, directory).await?);
-    in_service(&replicas, 3).await?;
+    wait_for_ready(&replicas, 3).await?;
 
     change_limits(&replicas, directory).await?;
 
     println!("\na loses its database");
     fs::remove_file(database(directory, "a")).await?;
-    in_service(&replicas, 2).await?;
+    wait_for_ready(&replicas, 2).await?;
     println!("\nall lose their database");
     for id in ["b", "c"] {
         fs::remove_file(database(directory, id)).await?;
     }
-    in_service(&replicas, 3).await?;
-    let reason = |answers: &[Value]| common(answers, "reason");
-    wait(&replicas, "/health/checks/db", "the check says", reason).await?;
+    wait_for_ready(&replicas, 3).await?;
+    wait(
+        &replicas,
+        "/health/checks/db",
+        "the check says",
+        |responses| common(responses, "reason"),
+    )
+    .await?;
 
     if keep {
         println!("\npress Ctrl-C to stop the replicas");
@@ -80,19 +85,8 @@ async fn change_limits(replicas: &[Process], directory: &Path) -> Result<(), Box
             None => println!("{}", text(&result, "/error")?),
         }
     }
-    let restored = |answers: &[Value]| {
-        answers
-            .iter()
-            .all(|answer| answer.pointer("/details/version") == Some(&json!(2)))
-            .then_some(2)
-    };
-    wait(
-        replicas,
-        "/health/checks/config:limits",
-        "all have version",
-        restored,
-    )
-    .await?;
+    // The rollback is stored as a new version.
+    wait_for_version(replicas, 2).await?;
     let history = command(directory, "config-history", json!({"name": "limits"})).await?;
     println!("{}", text(&history, "/1/note")?);
     Ok(())
@@ -186,7 +180,7 @@ impl Process {
     }
 }
 
-/// Asks all replicas until their answers have a result, and prints it with the time that it took.
+/// Polls all replicas until their responses have a result, and prints it with the time that it took.
 async fn wait<T: Display>(
     replicas: &[Process],
     path: &str,
@@ -194,47 +188,71 @@ async fn wait<T: Display>(
     result: impl Fn(&[Value]) -> Option<T>,
 ) -> Result<T, Box<dyn Error>> {
     let begin = Instant::now();
-    let asks = async {
+    let poll = async {
         loop {
-            let mut answers = Vec::new();
+            let mut responses = Vec::new();
             for replica in replicas {
-                answers.push(replica.get(path).await.unwrap_or_default());
+                responses.push(replica.get(path).await.unwrap_or_default());
             }
-            if let Some(result) = result(&answers) {
+            if let Some(result) = result(&responses) {
                 return result;
             }
             sleep(Duration::from_millis(20)).await;
         }
     };
-    let result = timeout(PATIENCE, asks)
+    let result = timeout(TIMEOUT, poll)
         .await
         .map_err(|_| format!("timed out polling {path}"))?;
     println!("after {:.1?} {what}: {result}", begin.elapsed());
     Ok(result)
 }
 
-/// The text that all answers have in `field`.
-fn common(answers: &[Value], field: &str) -> Option<String> {
-    let first = answers.first()?[field].as_str()?;
-    let is_common = answers.iter().all(|answer| answer[field] == first);
+/// The text that all responses have in `field`.
+fn common(responses: &[Value], field: &str) -> Option<String> {
+    let first = responses.first()?[field].as_str()?;
+    let is_common = responses.iter().all(|response| response[field] == first);
     is_common.then(|| first.to_owned())
 }
 
 /// Waits until all replicas know the same leader, which is not the `last` one.
 async fn next_leader(replicas: &[Process], last: &str) -> Result<String, Box<dyn Error>> {
-    let leader = |answers: &[Value]| common(answers, "leader").filter(|leader| leader != last);
-    wait(replicas, "/health/cluster", "the leader is", leader).await
+    wait(replicas, "/health/cluster", "the leader is", |responses| {
+        common(responses, "leader").filter(|leader| leader != last)
+    })
+    .await
 }
 
-/// Waits until so many replicas are ready.
-async fn in_service(replicas: &[Process], count: usize) -> Result<(), Box<dyn Error>> {
-    let ready = |answers: &[Value]| {
-        let replicas = replicas.iter().zip(answers);
-        let ready = replicas.filter(|(_, answer)| answer["ready"] == true);
-        let mut ready: Vec<_> = ready.map(|(replica, _)| replica.id).collect();
-        ready.sort_unstable();
-        (ready.len() == count).then(|| ready.join(", "))
-    };
-    wait(replicas, "/ready", "ready are", ready).await?;
+/// Waits until all replicas have applied this version of the document `limits`.
+async fn wait_for_version(replicas: &[Process], version: u64) -> Result<(), Box<dyn Error>> {
+    let path = "/health/checks/config:limits";
+    wait(replicas, path, "all have version", |responses| {
+        let is_applied = responses
+            .iter()
+            .all(|response| response.pointer("/details/version") == Some(&json!(version)));
+        is_applied.then_some(version)
+    })
+    .await?;
     Ok(())
+}
+
+/// Waits until exactly `count` replicas are ready.
+async fn wait_for_ready(replicas: &[Process], count: usize) -> Result<(), Box<dyn Error>> {
+    wait(replicas, "/ready", "ready are", |responses| {
+        let ready = ready_ids(replicas, responses);
+        (ready.len() == count).then(|| ready.join(", "))
+    })
+    .await?;
+    Ok(())
+}
+
+/// The sorted ids of the replicas whose response says that they are ready.
+fn ready_ids(replicas: &[Process], responses: &[Value]) -> Vec<&'static str> {
+    let mut ids = Vec::new();
+    for (replica, response) in replicas.iter().zip(responses) {
+        if response["ready"] == true {
+            ids.push(replica.id);
+        }
+    }
+    ids.sort_unstable();
+    ids
 }

@@ -7,12 +7,13 @@ use std::time::Duration;
 use axum::Router;
 use clap::Args;
 use health_cluster::{Budget, Cluster, ClusterBuilder, Job, JoinError};
-use health_core::{CheckExt, Health, Registration, check_fn, check_fn_with_state};
+use health_core::{CheckExt, Health, Registration, check_fn_with_state};
 use health_http::{HealthService, admin::AdminServer, axum::RouterExt};
 use health_postgres::{PostgresCheck, PostgresStore};
 use health_shutdown::{CriticalPolicy, Shutdown, ShutdownReport};
 use health_sqlite::SqliteStore;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 /// The name of the cluster. With Kubernetes, `--store` names it.
@@ -144,16 +145,7 @@ pub(crate) async fn run(flags: Flags) -> Result<ShutdownReport, Box<dyn Error>> 
     if flags.admin.is_some() || flags.queue.is_some() || !flags.store.starts_with("kubernetes:") {
         let limits = cluster.register_config("limits", Limits::validate).await?;
         if let Some(length) = flags.queue {
-            let fits = move |_| {
-                // Without limits, the check `config:limits` keeps the node unready.
-                let limits = limits.borrow();
-                std::future::ready(
-                    limits
-                        .as_ref()
-                        .is_none_or(|limits| length <= limits.max_queue),
-                )
-            };
-            health.register(check_fn("queue", fits).interval(Duration::from_secs(1)))?;
+            health.register(queue_check(length, limits))?;
         }
     }
     for text in &flags.file_check {
@@ -226,6 +218,18 @@ async fn join(cluster: ClusterBuilder, store: &str) -> Result<Cluster, Box<dyn E
         }
     };
     Ok(joined?)
+}
+
+/// A check that fails while a queue of this length exceeds the limit.
+fn queue_check(length: u64, limits: watch::Receiver<Option<Limits>>) -> Registration {
+    let check = check_fn_with_state("queue", limits, move |limits| async move {
+        match &*limits.borrow() {
+            Some(limits) => Ok(length <= limits.max_queue),
+            // Without limits, the check `config:limits` keeps the node unready.
+            None => Ok(true),
+        }
+    });
+    check.interval(Duration::from_secs(1))
 }
 
 /// Reads `NAME=PATH[:critical[:budget]]`.

@@ -79,14 +79,12 @@ impl Replay {
 
     /// The names of the columns.
     pub(crate) fn header(&self) -> Vec<String> {
-        let first = ["t_secs", "lag_secs", "level", "conditions"];
-        let forecasts = self.horizons.iter().flat_map(|Horizon { text, .. }| {
-            ["forecast", "lo", "hi"].map(|name| format!("{name}_{text}"))
-        });
-        let last = ["breach_in_secs", "catch_up_in_secs", "alerts"];
-        let owned = |name: &str| name.to_owned();
-        let first = first.into_iter().map(owned);
-        first.chain(forecasts).chain(last.map(owned)).collect()
+        let mut names = Vec::from(["t_secs", "lag_secs", "level", "conditions"].map(String::from));
+        for Horizon { text, .. } in &self.horizons {
+            names.extend(["forecast", "lo", "hi"].map(|name| format!("{name}_{text}")));
+        }
+        names.extend(["breach_in_secs", "catch_up_in_secs", "alerts"].map(String::from));
+        names
     }
 
     /// Replays a row, and returns its fields. An invalid row changes nothing.

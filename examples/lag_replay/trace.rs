@@ -86,11 +86,7 @@ impl Columns {
         let record = record.ok_or(TraceError::TooLong)?;
         let Self([time, leader, applied]) = *self;
         let [time_column, leader_column, applied_column] = COLUMNS;
-        let field = |place: usize, column| {
-            let field = record.get(place).ok_or(TraceError::Short(column))?;
-            Ok(String::from_utf8_lossy(field).trim().to_owned())
-        };
-        let time_text = field(time, time_column)?;
+        let time_text = text_field(record, time, time_column)?;
         let number: Option<f64> = time_text.parse().ok();
         let Some(time) = number.filter(|time| time.is_finite()) else {
             return Err(TraceError::Time(shown(&time_text)));
@@ -98,20 +94,36 @@ impl Columns {
         if time.abs() > MOST_TIME {
             return Err(TraceError::Range(shown(&time_text)));
         }
-        let position = |place, column| {
-            let text = field(place, column)?;
-            position(&text).ok_or_else(|| TraceError::Position {
-                column,
-                text: shown(&text),
-            })
-        };
         Ok(Row {
             time,
-            leader: position(leader, leader_column)?,
-            applied: position(applied, applied_column)?,
+            leader: position_field(record, leader, leader_column)?,
+            applied: position_field(record, applied, applied_column)?,
             time_text,
         })
     }
+}
+
+/// Reads the field at `index` as text. `column` names it in an error.
+fn text_field(
+    record: &ByteRecord,
+    index: usize,
+    column: &'static str,
+) -> Result<String, TraceError> {
+    let field = record.get(index).ok_or(TraceError::Short(column))?;
+    Ok(String::from_utf8_lossy(field).trim().to_owned())
+}
+
+/// Reads the field at `index` as a position. `column` names it in an error.
+fn position_field(
+    record: &ByteRecord,
+    index: usize,
+    column: &'static str,
+) -> Result<u64, TraceError> {
+    let text = text_field(record, index, column)?;
+    position(&text).ok_or_else(|| TraceError::Position {
+        column,
+        text: shown(&text),
+    })
 }
 
 /// Normalizes the name of a column. Some programs write a byte order mark before the first.

@@ -21,16 +21,14 @@ pub fn fail(code: u8, error: &dyn Display) -> ExitCode {
 
 /// Prints to stdout on a separate thread, because a full pipe that is not read would block the caller.
 pub fn print(text: String) {
-    let print = move || {
-        let mut stdout = io::stdout();
-        let _ = stdout
-            .write_all(text.as_bytes())
-            .and_then(|()| stdout.flush());
-    };
-    // The program works without the text too.
+    // The program works without the text too, so errors are ignored.
     let _ = std::thread::Builder::new()
         .name("print".to_owned())
-        .spawn(print);
+        .spawn(move || {
+            let mut stdout = io::stdout();
+            stdout.write_all(text.as_bytes())?;
+            stdout.flush()
+        });
 }
 
 /// Parses the duration of a flag: `200ms`, `1m 30s`, or plain seconds such as `0.5`.
