@@ -100,3 +100,8 @@ pub use model::state::CheckState;
 pub use model::status::{CheckStatus, Impact, NodeStatus, Probe, Probes, Status};
 pub use reporter::{Reporter, ReporterSpec};
 pub use verdict::Verdict;
+
+// Compiles the example of the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+mod readme {}

@@ -118,3 +118,8 @@ pub use service::{HealthService, HealthServiceBuilder, Token, TokenError};
 #[cfg(feature = "prometheus")]
 pub use prometheus;
 pub use {bytes, http, http_body, http_body_util};
+
+// Compiles the example of the README.
+#[cfg(all(doctest, feature = "axum"))]
+#[doc = include_str!("../README.md")]
+mod readme {}

@@ -173,3 +173,8 @@ pub use options::LagOptions;
 pub use predict::forecast::{Crossing, Forecast};
 #[doc(no_inline)]
 pub use {async_trait::async_trait, serde_json, tokio::sync::broadcast};
+
+// Compiles the example of the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+mod readme {}

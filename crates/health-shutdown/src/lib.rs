@@ -116,3 +116,8 @@ pub use step::{Step, StepContext};
 pub use tokio_util::{sync::CancellationToken, task::TaskTracker};
 pub use triggers::policy::CriticalPolicy;
 pub use triggers::signals::Signals;
+
+// Compiles the example of the README.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+mod readme {}
