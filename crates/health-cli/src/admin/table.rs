@@ -1,7 +1,9 @@
 //! Renders a JSON object, or an array of objects, as a table.
 
 use std::slice;
+use std::time::Duration;
 
+use humantime::format_duration;
 use serde_json::Value;
 
 use crate::columns::align;
@@ -22,19 +24,32 @@ pub(super) fn render(result: &Value) -> String {
         return cell(result) + "\n";
     };
     let mut columns: Vec<_> = first.keys().collect();
-    let text = |row: &Value, name: &str| row.get(name).map(cell).unwrap_or_default();
     columns.sort_by_key(|name| {
-        let is_wide = rows.iter().any(|row| text(row, name).len() > MAX_WIDTH);
+        let is_wide = rows.iter().any(|row| column(row, name).len() > MAX_WIDTH);
         let position = ORDER.iter().take_while(|column| *column != name).count();
         (*name == "document", is_wide, position)
     });
-    let line = |cell: &dyn Fn(&str) -> String| {
-        let cells: Vec<_> = columns.iter().map(|name| cell(name)).collect();
-        cells.join("\t")
-    };
-    let mut lines = vec![line(&|name| one_line(&name.to_uppercase(), MAX_WIDTH))];
-    lines.extend(rows.iter().map(|row| line(&|name| text(row, name))));
+    let headings: Vec<_> = columns
+        .iter()
+        .map(|name| one_line(&name.to_uppercase(), MAX_WIDTH))
+        .collect();
+    let mut lines = vec![headings.join("\t")];
+    for row in rows {
+        let cells: Vec<_> = columns.iter().map(|name| column(row, name)).collect();
+        lines.push(cells.join("\t"));
+    }
     align(&lines, 2).join("\n") + "\n"
+}
+
+/// The text of `row` in the column `name`.
+fn column(row: &Value, name: &str) -> String {
+    let Some(value) = row.get(name) else {
+        return String::new();
+    };
+    match (name, value.as_u64()) {
+        ("seen", Some(seconds)) => format!("{} ago", format_duration(Duration::from_secs(seconds))),
+        _ => cell(value),
+    }
 }
 
 fn cell(value: &Value) -> String {
@@ -59,5 +74,11 @@ mod tests {
             super::render(&rows),
             "MEMBER    A\nnode-100  -\nb         yes\nc         x, y\n"
         );
+    }
+
+    #[test]
+    fn the_age_of_a_heartbeat_has_a_unit() {
+        let rows = serde_json::json!([{"seen": 0}, {"seen": 75}, {"seen": null}]);
+        assert_eq!(super::render(&rows), "SEEN\n0s ago\n1m 15s ago\n-\n");
     }
 }

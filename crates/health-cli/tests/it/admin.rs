@@ -119,6 +119,7 @@ fn operate([a, b]: &[Node; 2]) {
         "disk",
     );
     assert!(!b.is_ready());
+    a.expect("viewer", "members URL", 0, "s ago");
     a.expect(
         "viewer",
         "members URL --json",
