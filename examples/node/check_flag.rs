@@ -31,8 +31,8 @@ impl CheckFlag {
 
 /// A target may contain colons: only the known words at its end are options.
 pub(crate) fn parse(text: &str) -> Result<CheckFlag, String> {
-    let invalid = || "expected NAME=PATH or NAME=URL".to_owned();
-    let (name, mut target) = text.split_once('=').ok_or_else(invalid)?;
+    const INVALID: &str = "expected NAME=PATH or NAME=URL";
+    let (name, mut target) = text.split_once('=').ok_or(INVALID)?;
     let mut critical = false;
     let mut live = false;
     let mut startup = false;
@@ -46,7 +46,7 @@ pub(crate) fn parse(text: &str) -> Result<CheckFlag, String> {
         target = rest;
     }
     if name.is_empty() || target.is_empty() {
-        return Err(invalid());
+        return Err(INVALID.to_owned());
     }
     Ok(CheckFlag {
         name: name.to_owned(),

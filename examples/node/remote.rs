@@ -73,24 +73,19 @@ pub(crate) fn poll_lag(
     flag: &CheckFlag,
     replicas: Option<usize>,
 ) -> Result<(), Box<dyn Error>> {
-    static WARNING: Once = Once::new();
-    let required = || {
-        if replicas.is_none() {
-            WARNING.call_once(|| tracing::warn!("cannot detect a lost replica without --replicas"));
-        }
-        replicas.unwrap_or(0)
-    };
     let name = &flag.name;
     let url = flag.target.trim_end_matches(REPLICA);
     let (scheme, _) = url.split_once("://").unwrap_or_default();
     let poller = match (scheme, flag.target.ends_with(REPLICA)) {
         ("postgres" | "postgresql", false) => {
-            lag.poll(name, PostgresPrimary::connect(url, required())?)
+            lag.poll(name, PostgresPrimary::connect(url, required(replicas))?)
         }
         ("postgres" | "postgresql", true) => {
             lag.poll(name, PostgresStandby::connect("replica", url)?)
         }
-        ("redis" | "rediss", false) => lag.poll(name, RedisPrimary::connect(url, required())?),
+        ("redis" | "rediss", false) => {
+            lag.poll(name, RedisPrimary::connect(url, required(replicas))?)
+        }
         ("redis" | "rediss", true) => lag.poll(name, RedisReplica::connect("replica", url)?),
         ("mysql", true) => {
             let source = health_mysql::ConnectionSource::connect(url)?;
@@ -102,4 +97,14 @@ pub(crate) fn poll_lag(
     // The followers of two servers may have the same name.
     poller.prefix(format!("{name}:")).start()?;
     Ok(())
+}
+
+/// The number of replicas that a primary must have. Warns once if `--replicas` is not set.
+#[cfg(feature = "databases")]
+fn required(replicas: Option<usize>) -> usize {
+    static WARNING: Once = Once::new();
+    if replicas.is_none() {
+        WARNING.call_once(|| tracing::warn!("cannot detect a lost replica without --replicas"));
+    }
+    replicas.unwrap_or(0)
 }

@@ -7,10 +7,14 @@ use health_lag::{Follower, LagError, LagMonitor, Sample};
 use tokio::sync::watch;
 
 /// The time between two entries of the leader.
-const PACE: Duration = Duration::from_secs(2);
+const WRITE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Runs both until the node stops. The follower `takes` this long for each entry.
-pub(crate) fn start(health: &Health, lag: &LagMonitor, takes: Duration) -> Result<(), LagError> {
+/// Runs both until the node stops. The follower needs `apply_time` for each entry.
+pub(crate) fn start(
+    health: &Health,
+    lag: &LagMonitor,
+    apply_time: Duration,
+) -> Result<(), LagError> {
     let follower = lag.register_follower_of("replica", "leader")?;
     push(&follower, 0, 0);
     health.spawn(async move {
@@ -18,16 +22,16 @@ pub(crate) fn start(health: &Health, lag: &LagMonitor, takes: Duration) -> Resul
         let applied = watch::Sender::new(0);
         tokio::join!(
             lead(&log, &applied, &follower),
-            follow(log.subscribe(), &applied, takes, &follower)
+            follow(log.subscribe(), &applied, apply_time, &follower)
         );
     });
     Ok(())
 }
 
 async fn lead(log: &watch::Sender<u64>, applied: &watch::Sender<u64>, follower: &Follower) {
-    let mut pace = tokio::time::interval(PACE);
+    let mut ticks = tokio::time::interval(WRITE_INTERVAL);
     loop {
-        pace.tick().await;
+        ticks.tick().await;
         let written = *log.borrow();
         // The follower reports nothing while it applies an entry.
         let behind = *applied.borrow();
@@ -41,15 +45,15 @@ async fn lead(log: &watch::Sender<u64>, applied: &watch::Sender<u64>, follower: 
 async fn follow(
     mut log: watch::Receiver<u64>,
     applied: &watch::Sender<u64>,
-    takes: Duration,
+    apply_time: Duration,
     follower: &Follower,
 ) {
     for entry in 1.. {
         if log.wait_for(|written| *written >= entry).await.is_err() {
             return;
         }
-        if !takes.is_zero() {
-            tokio::time::sleep(takes).await;
+        if !apply_time.is_zero() {
+            tokio::time::sleep(apply_time).await;
         }
         applied.send_replace(entry);
         let written = *log.borrow();

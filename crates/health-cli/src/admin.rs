@@ -137,11 +137,12 @@ impl AdminRequest {
         ));
         loop {
             let response = self.call("config-verdict", arguments.clone()).await;
-            let field = |name| response.as_ref().ok()?.get(name)?.as_str();
-            match field("verdict") {
+            let result = response.as_ref().unwrap_or(&Value::Null);
+            match result.get("verdict").and_then(Value::as_str) {
                 Some("passed") => return Ok(()),
                 Some("failed") => {
-                    let reason = field("reason").unwrap_or_default();
+                    let reason = result.get("reason").and_then(Value::as_str);
+                    let reason = reason.unwrap_or_default();
                     return Err(format!(
                         "version {version} did not pass its watch: {reason}"
                     ));

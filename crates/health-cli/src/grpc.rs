@@ -41,15 +41,16 @@ fn judge(response: &BufferedResponse) -> ProbeResult {
     if response.status != StatusCode::OK {
         return ProbeResult::failing(format!("{}, not gRPC", response.status));
     }
-    let field = |name| response.trailers.get(name).or(response.headers.get(name));
-    let status = field("grpc-status").and_then(|value| value.to_str().ok()?.parse().ok());
+    let status =
+        metadata(response, "grpc-status").and_then(|value| value.to_str().ok()?.parse().ok());
     match status {
         Some(0) => {}
         Some(4) => return ProbeResult::failing("the server did not respond in time"),
         Some(5) => return ProbeResult::failing("the server does not know this service"),
         Some(12) => return ProbeResult::failing("the server does not implement grpc.health.v1"),
         Some(code) => {
-            let message = field("grpc-message").map_or(&b""[..], |value| value.as_bytes());
+            let message =
+                metadata(response, "grpc-message").map_or(&b""[..], |value| value.as_bytes());
             let message = percent_decode(message).decode_utf8_lossy();
             let reason = format!("gRPC status {code}: {message}");
             return ProbeResult::failing(reason.trim_end_matches(": "));
@@ -64,6 +65,11 @@ fn judge(response: &BufferedResponse) -> ProbeResult {
         Ok(_) => ProbeResult::failing("UNKNOWN"),
         Err(error) => ProbeResult::failing(error.to_string()),
     }
+}
+
+/// Reads a trailer. A response without a body has its trailers among the headers.
+fn metadata<'a>(response: &'a BufferedResponse, name: &str) -> Option<&'a HeaderValue> {
+    response.trailers.get(name).or(response.headers.get(name))
 }
 
 #[cfg(test)]

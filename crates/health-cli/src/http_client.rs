@@ -35,18 +35,11 @@ pub(crate) struct ClientOptions {
 impl ClientOptions {
     /// Reads the token and the CA file.
     pub(crate) fn build(&self, default_timeout: Duration) -> Result<Client, String> {
-        let client = |tls| {
-            let mut client = client::Client::default();
-            client.tls = tls;
-            client.max_redirects = MAX_REDIRECTS;
-            client.same_host_only = true;
-            client
-        };
         let always_verifies =
             self.token_file.is_some() || !self.headers.is_empty() || self.ca_file.is_some();
         Ok(Client {
-            inner: client(self.tls()?),
-            unverified: (!always_verifies).then(|| client(Tls::not_verified())),
+            inner: client_with(self.tls()?),
+            unverified: (!always_verifies).then(|| client_with(Tls::not_verified())),
             headers: self.header_map()?,
             timeout: self.timeout.unwrap_or(default_timeout),
         })
@@ -80,6 +73,26 @@ impl ClientOptions {
             }
         }
         Ok(headers)
+    }
+}
+
+/// A client that follows redirects as the kubelet does.
+fn client_with(tls: Tls) -> client::Client {
+    let mut client = client::Client::default();
+    client.tls = tls;
+    client.max_redirects = MAX_REDIRECTS;
+    client.same_host_only = true;
+    client
+}
+
+/// Makes `builder` connect over `transport`.
+fn configure(builder: ClientBuilder, transport: &Transport) -> ClientBuilder {
+    let builder = builder.user_agent(AGENT);
+    match transport {
+        Transport::Tcp => builder,
+        Transport::Grpc => builder.http2_prior_knowledge(),
+        #[cfg(unix)]
+        Transport::Unix(socket) => builder.unix_socket(socket.as_path()),
     }
 }
 
@@ -129,12 +142,6 @@ impl Client {
         transport: &Transport,
     ) -> io::Result<BufferedResponse> {
         request.headers_mut().extend(self.headers.clone());
-        let configure = |builder: ClientBuilder| match transport {
-            Transport::Tcp => builder.user_agent(AGENT),
-            Transport::Grpc => builder.user_agent(AGENT).http2_prior_knowledge(),
-            #[cfg(unix)]
-            Transport::Unix(socket) => builder.user_agent(AGENT).unix_socket(socket.as_path()),
-        };
         let deadline = clock::now().checked_add(self.timeout);
         let deadline = deadline.ok_or_else(|| io::Error::other("--timeout is too long"))?;
         // Redirects stay on the same host, so this choice holds for all of them.
@@ -142,7 +149,12 @@ impl Client {
             Some(unverified) if is_localhost_or_ip(request.url()) => unverified,
             _ => &self.inner,
         };
-        let response = client.fetch(request, configure, MAX_BODY_BYTES, deadline);
+        let response = client.fetch(
+            request,
+            |builder| configure(builder, transport),
+            MAX_BODY_BYTES,
+            deadline,
+        );
         response.await.map_err(|error| match error.kind() {
             io::ErrorKind::TimedOut => {
                 io::Error::other(format!("no response within {:?}", self.timeout))

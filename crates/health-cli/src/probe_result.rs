@@ -73,14 +73,21 @@ fn describe(body: &[u8]) -> Option<String> {
 
 /// Removes line breaks and unprintable characters from `text`, and truncates it to `max_chars`.
 pub(crate) fn one_line(text: &str, max_chars: usize) -> String {
-    let printable = |c: &char| matches!(c, '"' | '\'' | '\\') || c.escape_debug().len() == 1;
     let words = text.split_whitespace();
-    let words = words.map(|word| word.chars().filter(printable).collect::<String>());
+    let words = words.map(|word| {
+        word.chars()
+            .filter(|c| is_printable(*c))
+            .collect::<String>()
+    });
     let line = words.collect::<Vec<_>>().join(" ");
     match line.char_indices().nth(max_chars) {
         Some((end, _)) => format!("{}…", line.get(..end).unwrap_or_default()),
         None => line,
     }
+}
+
+fn is_printable(c: char) -> bool {
+    matches!(c, '"' | '\'' | '\\') || c.escape_debug().len() == 1
 }
 
 #[cfg(test)]

@@ -166,9 +166,10 @@ fn shutdown_url(url: &Url) -> Url {
 /// Reads the phase and the reason from the report of `health-shutdown`.
 fn phase(node: &str, report: &[u8]) -> Option<WatchRow> {
     let report: Value = serde_json::from_slice(report).ok()?;
-    let text = |pointer| report.pointer(pointer)?.as_str();
-    let phase = text("/phase")?.replace('_', " ");
-    let reason = format!("{}: {}", text("/reason/kind")?, text("/reason/detail")?);
+    let phase = report.get("phase")?.as_str()?.replace('_', " ");
+    let kind = report.pointer("/reason/kind")?.as_str()?;
+    let detail = report.pointer("/reason/detail")?.as_str()?;
+    let reason = format!("{kind}: {detail}");
     Some(WatchRow::for_phase(node, &phase, &reason))
 }
 

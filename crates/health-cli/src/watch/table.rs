@@ -57,7 +57,7 @@ impl WatchRow {
     }
 
     pub(super) fn for_maintenance(node: &str, message: Option<&str>) -> Self {
-        let status = message.map_or("ended", |_| "active");
+        let status = if message.is_some() { "active" } else { "ended" };
         Self {
             name: "maintenance mode".to_owned(),
             is_shown: message.is_some(),
@@ -68,6 +68,10 @@ impl WatchRow {
     fn is_highlighted(&self, now: Instant) -> bool {
         let age = self.changed.map(|at| now.saturating_duration_since(at));
         age.is_some_and(|age| age < HIGHLIGHT_TIME)
+    }
+
+    fn is_visible(&self, now: Instant) -> bool {
+        self.is_shown || self.is_highlighted(now)
     }
 
     fn label(&self) -> String {
@@ -137,21 +141,28 @@ impl Table {
         has_colors: bool,
         now: Instant,
     ) -> Vec<String> {
-        let is_shown = |row: &&WatchRow| row.is_shown || row.is_highlighted(now);
         let mut nodes: Vec<&Vec<WatchRow>> = self.0.iter().collect();
-        if nodes.iter().copied().flatten().filter(is_shown).count() >= height {
+        let all = self.0.iter().flatten();
+        if all.filter(|row| row.is_visible(now)).count() >= height {
             nodes.sort_by_key(|rows| match rows.first().map(WatchRow::color) {
                 Some(AnsiColor::Red) => 0,
                 Some(AnsiColor::Yellow) => 1,
                 _ => 2,
             });
         }
-        let rows: Vec<&WatchRow> = nodes.into_iter().flatten().filter(is_shown).collect();
-        let widest =
-            |text: fn(&WatchRow) -> usize| rows.iter().map(|row| text(row)).max().unwrap_or(0);
-        let names = widest(|row| row.label().chars().count());
+        let rows: Vec<&WatchRow> = nodes
+            .into_iter()
+            .flatten()
+            .filter(|row| row.is_visible(now))
+            .collect();
+        let mut names = 0;
+        let mut statuses = 0;
+        for row in &rows {
+            names = names.max(row.label().chars().count());
+            statuses = statuses.max(row.status.chars().count());
+        }
         let names = names.min(columns / 3).max("NODE".len());
-        let statuses = widest(|row| row.status.chars().count()).clamp("STATUS".len(), 15);
+        let statuses = statuses.clamp("STATUS".len(), 15);
         let messages = columns.saturating_sub(names + statuses + 4);
 
         let mut lines = vec!["  NODE\tSTATUS\tMESSAGE".to_owned()];
