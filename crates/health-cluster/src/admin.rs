@@ -6,6 +6,7 @@ mod chain;
 pub(crate) mod commands;
 pub(crate) mod desired;
 pub(crate) mod reconciler;
+mod section;
 pub(crate) mod state;
 
 use crate::shared::Shared;

@@ -98,11 +98,15 @@ fn unix_time() -> Duration {
     time.unwrap_or_default()
 }
 
+/// Converts a time from the store.
+pub(crate) fn system_time(unix_ms: u64) -> SystemTime {
+    // RFC 3339 ends with the year 9999, and an edited record may have any time.
+    SystemTime::UNIX_EPOCH + Duration::from_millis(unix_ms.min(253_402_300_799_000))
+}
+
 /// Formats a time from the store.
 pub(crate) fn rfc3339(unix_ms: u64) -> String {
-    // RFC 3339 ends with the year 9999, and an edited record may have any time.
-    let time = Duration::from_millis(unix_ms.min(253_402_300_799_000));
-    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + time).to_string()
+    humantime::format_rfc3339_seconds(system_time(unix_ms)).to_string()
 }
 
 fn instant() -> Instant {

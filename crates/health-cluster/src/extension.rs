@@ -1,4 +1,4 @@
-//! Attaches a member to its node: JSON, metrics, a section of the page, and the restart guard.
+//! Attaches a member to its node: JSON, metrics, sections of the page, and the restart guard.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,13 +6,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::CheckStatus;
-use health_core::extension::{Extension, Field, Guard, Metric, Row, Section};
+use health_core::extension::{Extension, Guard, Metric, Section};
 use health_core::integration::ExtensionState;
 use serde_json::Value;
 
-use crate::incidents::incident::Incident;
-use crate::leader::job_status::JobStatus;
-use crate::membership::member::Member;
+use crate::sections;
 use crate::shared::{ClusterState, Shared};
 
 /// `Health::stop` waits 5 s for an extension. The jobs get a part of that, and the rest is for releasing the lease.
@@ -38,18 +36,8 @@ impl Extension for ClusterExtension {
         metrics.collect()
     }
 
-    fn section(&self) -> Option<Section> {
-        let jobs = self.0.cluster_jobs();
-        let state = self.0.cluster_state();
-        let mut rows = Vec::new();
-        #[cfg(feature = "config")]
-        rows.extend(crate::config::commands::rows(&self.0));
-        rows.extend(state.incidents.into_iter().map(incident_row));
-        for member in state.members {
-            rows.push(member_row(member, state.leader.as_ref()));
-        }
-        rows.extend(jobs.into_iter().map(job_row));
-        Some(Section::new("Cluster", rows))
+    fn sections(&self) -> Vec<Section> {
+        sections::all(&self.0)
     }
 
     #[cfg(feature = "config")]
@@ -138,62 +126,4 @@ fn job_metrics(shared: &Shared) -> [Metric; 3] {
         )
         .series(["job_name"], failing),
     ]
-}
-
-fn job_row((name, job): (String, JobStatus)) -> Row {
-    let problem = job.problem();
-    let status = match problem {
-        Some(_) => CheckStatus::Degraded,
-        None => CheckStatus::Healthy,
-    };
-    let message = match (problem, job.state.rounds) {
-        // The text of the rounds includes their problem.
-        (Some(problem), Some(rounds)) if rounds.problem().as_ref() != Some(&problem) => {
-            format!("{problem}; {rounds}")
-        }
-        (_, Some(rounds)) => rounds.to_string(),
-        (problem, None) => problem.unwrap_or_default(),
-    };
-    Row::new(format!("job {name}"))
-        .status(status)
-        .message(message)
-}
-
-fn incident_row(incident: Incident) -> Row {
-    Row::new(format!("check {}", incident.check))
-        .status(CheckStatus::Unhealthy)
-        .message(incident.message)
-}
-
-fn member_row(member: Member, leader: Option<&String>) -> Row {
-    let text = |text: &str| Field::Text(text.to_owned());
-    let is_leader = leader == Some(&member.id);
-    let mut row = Row::new(member.id).status(member.status);
-    if !member.failing.is_empty() {
-        row = row.message(format!("failing: {}", member.failing.join(", ")));
-    }
-    if member.maintenance.is_some() && member.status == CheckStatus::Healthy {
-        row = row
-            .status(CheckStatus::Degraded)
-            .field("state", text("maintenance"));
-    }
-    let seen = member.seen.map(|seen| Field::Seconds(seen.as_secs_f64()));
-    row = row
-        .field("role", text(if is_leader { "leader" } else { "member" }))
-        .field("ready", text(if member.ready { "yes" } else { "no" }))
-        .field("version", Field::Text(member.version))
-        .field("seen", seen.unwrap_or_else(|| text("never")));
-    let height = member.height.map(|height| height.to_string());
-    let phase = member.phase.map(|phase| phase.to_string());
-    for (name, field) in [
-        ("lag", member.lag.map(Field::Seconds)),
-        ("height", height.map(Field::Text)),
-        ("phase", phase.map(Field::Text)),
-        ("maintenance", member.maintenance.map(Field::Text)),
-    ] {
-        if let Some(field) = field {
-            row = row.field(name, field);
-        }
-    }
-    row
 }

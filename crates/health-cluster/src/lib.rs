@@ -144,6 +144,7 @@ mod listener;
 mod membership;
 #[cfg(feature = "recovery")]
 mod recovery;
+mod sections;
 mod shared;
 #[cfg(test)]
 mod simulation;

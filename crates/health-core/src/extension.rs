@@ -16,9 +16,9 @@
 //!         vec![Metric::gauge("mail_queue_depth", "Mails that wait.").value(depth)]
 //!     }
 //!
-//!     fn section(&self) -> Option<Section> {
+//!     fn sections(&self) -> Vec<Section> {
 //!         let depth = Field::Number(self.0.load(Ordering::Relaxed).into());
-//!         Some(Section::new("Queues", [Row::new("mail").field("depth", depth)]))
+//!         vec![Section::new("Queues", [Row::new("mail").field("depth", depth)])]
 //!     }
 //! }
 //!

@@ -19,8 +19,8 @@ const SCRIPT: &str = include_str!("page/page.js");
 /// Allows only the document's own style and script, by their SHA-256. After a change of either, a test
 /// prints the new hashes.
 const POLICY: &str = "default-src 'none'; \
-    style-src 'sha256-lcZgpGNYFlOKy4pRvzBQabyMgSw7/adItbdJhMDePBA='; \
-    script-src 'sha256-tolQDHKEQDSQ/LXYgOsQM8ngfnTonYAD6V4YAYPrPiA='; \
+    style-src 'sha256-0uGje5hiXc1zsUfDvJY5RyXljwD1CvQgOt1Q8+xt3IA='; \
+    script-src 'sha256-dAVzn5FlgQsTekO8TDyrs2qY+K/kyjGefALNvaSETGo='; \
     connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {

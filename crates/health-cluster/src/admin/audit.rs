@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::extension::{CommandError, Field, Row, Section};
+use health_core::extension::CommandError;
 use health_core::integration::AuditLog;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -219,21 +219,4 @@ pub(super) async fn verify(shared: Arc<Shared>, request: VerifyRequest) -> Resul
         None => "intact up to its head; pass --head to detect a cut-off end",
     };
     Ok(json!({ "entries": entries.len(), "head": last.head(), "result": result }))
-}
-
-pub(super) fn section(shared: &Shared) -> Option<Section> {
-    let recent = shared.admin.actions().recent.clone();
-    let rows = recent.iter().map(|action| {
-        let (name, _) = action.what.split_once(' ').unwrap_or((&action.what, ""));
-        // The reason why a change of the configuration failed may quote the document.
-        let result = match action.result.split_once(": ") {
-            Some((summary, _)) if name.starts_with("config") => summary,
-            _ => &action.result,
-        };
-        Row::new(name)
-            .message(result)
-            .field("who", Field::Text(action.who.clone()))
-            .field("when", Field::Text(rfc3339(action.unix_ms)))
-    });
-    (!recent.is_empty()).then(|| Section::new("Recent actions", rows))
 }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::desired::DesiredState;
-use super::{audit, reconciler, store};
+use super::{audit, reconciler, section, store};
 use crate::leader::election::LeaseRecord;
 use crate::membership::member::{Heartbeat, Member};
 use crate::shared::Shared;
@@ -41,8 +41,8 @@ impl Extension for AdminExtension {
         Some(self.0.clone())
     }
 
-    fn section(&self) -> Option<Section> {
-        audit::section(&self.0)
+    fn sections(&self) -> Vec<Section> {
+        vec![section::recent_actions(&self.0)]
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::bake::{BakePeriod, absent};
 use super::document::{Document, DocumentVersion, Proposal};
 use super::records::{DocumentRecords, HISTORY};
-use crate::clock::rfc3339;
+use crate::clock::{rfc3339, system_time};
 use crate::membership::member_list::Liveness;
 use crate::shared::Shared;
 use crate::store::StoreError;
@@ -74,20 +74,31 @@ where
 /// A row for each document, without its content.
 pub(crate) fn rows(shared: &Shared) -> Vec<Row> {
     let documents = shared.documents.borrow().clone();
-    let rows = documents.iter().map(|(name, document)| {
-        let (applied, users) = progress(DocumentRecords { shared, name }, document.active.version);
-        let state = match (&document.proposal, &document.bake) {
-            (Some(_), _) => "changing",
-            (None, Some(_)) => "watched",
-            (None, None) => "active",
-        };
-        let state = format!("{state}, on {applied} of {users} members");
-        Row::new(format!("config {name}"))
-            .message(document.active.note.clone())
-            .field("version", Field::Text(document.active.version.to_string()))
-            .field("state", Field::Text(state))
-    });
+    let rows = documents
+        .iter()
+        .map(|(name, document)| row(DocumentRecords { shared, name }, document));
     rows.collect()
+}
+
+fn row(records: DocumentRecords<'_>, document: &Document) -> Row {
+    let active = &document.active;
+    let state = match (&document.proposal, &document.bake) {
+        (Some(_), _) => "changing",
+        (None, Some(_)) => "watched",
+        (None, None) => "active",
+    };
+    let (applied, users) = progress(records, active.version);
+    let applied = format!("{applied} of {users} members");
+    let row = Row::new(records.name)
+        .message(&active.note)
+        .field("state", Field::Text(state.to_owned()))
+        .field("version", Field::Text(active.version.to_string()))
+        .field("applied on", Field::Text(applied));
+    // Version 0 is the default, which has never been changed.
+    if active.version == 0 {
+        return row;
+    }
+    row.field("changed", Field::Time(system_time(active.at_ms)))
 }
 
 #[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::SystemTime;
 
 use health_core::extension::{Extension, Field, Metric, Row, Section};
 use health_core::integration::lock;
@@ -15,8 +16,21 @@ pub(super) struct ActionState {
     /// The share of the running members on which the check fails.
     pub(super) failing: f64,
     pub(super) runs: u32,
-    /// The time, the symptom and the result of the latest run.
+    /// The symptom and the result of the latest run.
     pub(super) latest: String,
+    pub(super) latest_at: Option<SystemTime>,
+}
+
+impl ActionState {
+    fn row(&self, check: &str) -> Row {
+        let row = Row::new(check)
+            .message(&self.latest)
+            .field("runs", Field::Number(self.runs.into()));
+        match self.latest_at {
+            Some(at) => row.field("latest", Field::Time(at)),
+            None => row,
+        }
+    }
 }
 
 impl Extension for RecoveryExtension {
@@ -42,13 +56,9 @@ impl Extension for RecoveryExtension {
         ]
     }
 
-    fn section(&self) -> Option<Section> {
+    fn sections(&self) -> Vec<Section> {
         let actions = lock(&self.0);
-        let rows = actions.iter().map(|(check, action)| {
-            Row::new(check)
-                .message(&action.latest)
-                .field("runs", Field::Number(action.runs.into()))
-        });
-        Some(Section::new("Recovery", rows))
+        let rows = actions.iter().map(|(check, action)| action.row(check));
+        vec![Section::new("Recovery", rows)]
     }
 }

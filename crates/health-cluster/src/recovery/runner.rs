@@ -242,8 +242,10 @@ impl Runner {
     fn record(&self, symptom: &Symptom, result: &str) {
         let what = format!("recovery: {symptom}");
         self.shared.audit(&self.shared.me.name, &what, result);
-        let time = humantime::format_rfc3339_seconds(clock::wall());
-        self.show(|state| state.latest = format!("{time}: {symptom}: {result}"));
+        self.show(|state| {
+            state.latest = format!("{symptom}: {result}");
+            state.latest_at = Some(clock::wall());
+        });
     }
 
     fn show(&self, change: impl FnOnce(&mut ActionState)) {

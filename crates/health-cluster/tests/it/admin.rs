@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use health_cluster::{MemoryStore, Record, Records, Store, StoreError, Version, keys};
-use health_core::integration::{audit_log, extension_command, extension_sections};
+use health_core::integration::{audit_log, extension_command};
 use health_core::{Health, Probe};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -306,6 +306,6 @@ async fn the_page_shows_the_actions_of_other_members() {
     let (nodes, _) = cluster(2).await;
     audit_log(&nodes[0]).record("ann", "flush cache=1", "done");
     sleep(LEASE * 2).await;
-    let rows = &extension_sections(&nodes[1])["cluster-operations"].rows;
+    let rows = crate::table(&nodes[1], "Recent actions");
     assert_eq!([&rows[0].name, &rows[1].name], ["flush", "leader-change"]);
 }

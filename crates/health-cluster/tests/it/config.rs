@@ -69,9 +69,9 @@ impl User {
 
     /// The note of the active version, as the page shows it.
     fn note(&self) -> String {
-        let rows = &extension_sections(&self.health)["cluster"].rows;
+        let rows = crate::table(&self.health, "Documents");
         rows.iter()
-            .find(|row| row.name == "config limit")
+            .find(|row| row.name == "limit")
             .unwrap()
             .message
             .clone()

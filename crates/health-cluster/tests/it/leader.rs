@@ -3,7 +3,6 @@
 use health_cluster::{MemoryStore, Store};
 use health_core::CheckStatus;
 use health_core::extension::Field;
-use health_core::integration::extension_sections;
 use health_testkit::log::Log;
 use tokio::time::sleep;
 
@@ -25,7 +24,7 @@ async fn an_unready_leader_hands_over_only_to_a_ready_member() {
     sleep(LEASE * 5).await;
     assert_eq!(a.epoch(), Some(epoch));
 
-    let row = &extension_sections(&a_node)["cluster"].rows[1];
+    let row = &crate::table(&a_node, "Members")[1];
     assert_eq!(row.fields[0].field, Field::Text("maintenance".into()));
 
     b_node.end_maintenance();

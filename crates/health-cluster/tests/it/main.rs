@@ -28,6 +28,7 @@ mod peers;
 mod recovery;
 mod refusal;
 mod rounds;
+mod sections;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -35,6 +36,7 @@ use std::time::Duration;
 
 use faulty_store::{Fault, FaultyStore};
 use health_cluster::{Cluster, ClusterBuilder, Job, MemoryStore, Store, TaskOutput, Worker};
+use health_core::extension::{Field, Row};
 use health_core::integration::extension_sections;
 use health_core::{CheckExt, CheckStatus, Health, Probe, check_fn};
 use tokio::time::{sleep, timeout};
@@ -69,6 +71,18 @@ where
     W: Future<Output: TaskOutput> + Send + 'static,
 {
     cluster.spawn_job(Job::endless(name, work).timeout(timeout))
+}
+
+/// The rows of a table on the page.
+#[track_caller]
+fn table(health: &Health, title: &str) -> Vec<Row> {
+    let mut sections = extension_sections(health).into_values().flatten();
+    sections.find(|it| it.title == title).unwrap().rows
+}
+
+fn field<'a>(row: &'a Row, name: &str) -> Option<&'a Field> {
+    let found = row.fields.iter().find(|field| field.name == name)?;
+    Some(&found.field)
 }
 
 #[track_caller]
@@ -200,7 +214,7 @@ async fn members_show_their_health_until_they_are_gone() {
     );
 
     assert_eq!(
-        extension_sections(&node)["cluster"].rows[1].message,
+        table(&node, "Members")[1].message,
         "failing: db",
         "the page shows it too"
     );

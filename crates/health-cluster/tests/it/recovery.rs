@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use health_cluster::{MemoryStore, Recovery};
 use health_core::extension::Extension;
+use health_core::integration::extension_metrics;
 use health_core::integration::{ExtensionState, RequestStats};
-use health_core::integration::{extension_metrics, extension_sections};
 use health_core::{CheckExt, ReporterSpec, Status, check_fn};
 use health_testkit::log::Log;
 use tokio::io::AsyncReadExt;
@@ -85,8 +85,9 @@ async fn a_faulty_action_harms_nothing() {
         assert!(cluster.register_recovery(never_runs).is_err());
         cluster.register_recovery(recovery).unwrap();
         sleep(MINUTE).await;
-        let shown = &extension_sections(&health)["recovery"].rows[0].message;
-        assert!(shown.ends_with(result), "{shown}");
+        let row = &crate::table(&health, "Recovery")[0];
+        assert_eq!(row.message, format!("`memory` fails on a: {result}"));
+        assert!(crate::field(row, "latest").is_some(), "{row:?}");
         assert_eq!(cluster.epoch(), Some(epoch));
     }
 }

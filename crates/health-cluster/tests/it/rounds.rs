@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_cluster::{Cluster, Job, Round, Store, keys};
-use health_core::integration::{extension_metrics, extension_sections};
+use health_core::extension::{Field, Row};
+use health_core::integration::extension_metrics;
 use health_core::{BoxError, Health, ReporterSpec};
 use health_testkit::log::Log;
 use tokio::time::{Instant, sleep};
@@ -386,6 +387,14 @@ async fn a_short_period_stores_only_changes_and_does_not_flood_the_log() {
     );
 }
 
+#[track_caller]
+fn time(row: &Row, name: &str) -> std::time::SystemTime {
+    match crate::field(row, name) {
+        Some(Field::Time(time)) => *time,
+        _ => panic!("no time `{name}` in {row:?}"),
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_metrics_the_page_and_a_new_leader_show_the_last_result() {
     let log = Log::default();
@@ -413,26 +422,21 @@ async fn the_metrics_the_page_and_a_new_leader_show_the_last_result() {
     let name = "health_cluster_job_last_success_timestamp_seconds";
     assert!(value(&b_node, name, labels) > Some(1.7e9));
 
-    let row = extension_sections(&b_node)["cluster"]
-        .rows
-        .last()
-        .cloned()
-        .unwrap();
-    let (result, due) = row.message.split_once("; ").unwrap();
-    assert_eq!(row.name, "job import");
-    assert!(
-        result.contains("succeeded at") && due.contains("due at"),
-        "{row:?}"
-    );
+    let row = &crate::table(&b_node, "Jobs")[0];
+    assert_eq!(row.name, "import");
+    let succeeded = time(row, "last success");
+    assert!(time(row, "next attempt") > succeeded, "{row:?}");
+    let succeeded = humantime::format_rfc3339_seconds(succeeded);
+    let result = format!("the last round succeeded at {succeeded}");
     a.step_down();
     sleep(MINUTE).await;
-    assert!(log.text().contains(result), "{}", log.text());
+    assert!(log.text().contains(&result), "{}", log.text());
 
     *fleet.plan.lock().unwrap() = Plan::Fail;
     fleet.at_minute(23).await;
     assert_eq!(failing(), Some(1.0));
     // A follower also learns when the attempt after a second failure is due.
-    let message = |node: &Health| extension_sections(node)["cluster"].rows[2].message.clone();
+    let message = |node: &Health| crate::table(node, "Jobs")[0].message.clone();
     let first = message(&a_node);
     fleet.at_minute(27).await;
     assert!(first.contains("the next attempt is due at"), "{first}");
@@ -452,6 +456,7 @@ async fn a_period_or_a_timeout_of_zero_is_refused_and_the_longest_ones_work() {
         assert_eq!(cluster.spawn_job(job).is_ok(), is_valid);
     }
     sleep(MINUTE).await;
-    let rows = extension_sections(&health)["cluster"].rows.clone();
-    assert!(rows[1].message.contains("due at 9999"), "{rows:?}");
+    let due = time(&crate::table(&health, "Jobs")[0], "next attempt");
+    let due = humantime::format_rfc3339_seconds(due).to_string();
+    assert!(due.starts_with("9999"), "{due}");
 }

@@ -19,7 +19,7 @@ use crate::isolation::catch_panic;
 use crate::model::phase::Phase;
 use crate::sync::lock;
 
-/// Adds metrics, JSON, commands or a section of the page to a node. Attach it with
+/// Adds metrics, JSON, commands or sections of the page to a node. Attach it with
 /// [`Health::attach`](crate::Health::attach), and implement the methods that you need.
 ///
 /// Readers call the methods on demand, so the methods must not block. The node redacts their results and catches their
@@ -40,9 +40,9 @@ pub trait Extension: Any + Send + Sync {
         Vec::new()
     }
 
-    /// Returns a table for the page of `health-http`; `None` while there is nothing to show.
-    fn section(&self) -> Option<Section> {
-        None
+    /// Returns tables for the page of `health-http`, one for each kind of row. A table without rows is not shown.
+    fn sections(&self) -> Vec<Section> {
+        Vec::new()
     }
 
     /// A guard that may veto a shutdown after a critical failure.

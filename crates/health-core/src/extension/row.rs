@@ -1,6 +1,8 @@
 //! The rows of a section: typed values, never markup.
 
-use serde::Serialize;
+use std::time::SystemTime;
+
+use serde::{Serialize, Serializer};
 
 use crate::model::status::CheckStatus;
 
@@ -51,14 +53,22 @@ pub enum Field {
     Text(String),
     /// A count or a plain number.
     Number(f64),
-    /// A time in seconds.
+    /// A duration in seconds.
     Seconds(f64),
+    /// A point in time, shown relative to the present: `3 min ago` or `in 20 s`. JSON uses Unix milliseconds.
+    Time(#[serde(serialize_with = "unix_millis")] SystemTime),
     /// A size in bytes.
     Bytes(u64),
     /// A share from 0 to 1, shown as a bar.
     Share(f64),
     /// Values over time, shown as a chart.
     Series(Series),
+}
+
+fn unix_millis<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
+    let elapsed = time.duration_since(SystemTime::UNIX_EPOCH);
+    let millis = elapsed.unwrap_or_default().as_millis();
+    serializer.serialize_u64(u64::try_from(millis).unwrap_or(u64::MAX))
 }
 
 /// Values over time, optionally with a forecast and limits. The page draws them as a chart.
@@ -71,7 +81,7 @@ pub struct Series {
     pub unit: String,
     /// `[time, value]`, the oldest first.
     pub points: Vec<[f64; 2]>,
-    /// `[time, lower, expected, upper]`, the nearest first.
+    /// `[time, lower, expected, upper]`, the nearest first. If the bounds are equal throughout, no interval is drawn.
     pub forecast: Vec<[f64; 4]>,
     /// Limits, drawn as lines, with their names.
     pub limits: Vec<(String, f64)>,

@@ -12,7 +12,7 @@ const MAX_FIELDS: usize = 16;
 /// The maximum number of points, expected points and limits of a series, each.
 pub const MAX_POINTS: usize = 120;
 
-/// A table on the page, which [`Extension::section`](super::Extension::section) returns.
+/// A table on the page, which [`Extension::sections`](super::Extension::sections) returns.
 ///
 /// The page shows at most 256 rows, 16 fields of a row, and 120 points of a series.
 #[derive(Clone, Debug, PartialEq)]
@@ -60,7 +60,11 @@ fn sanitize_row(row: &mut Row, redaction: &Redaction) -> u64 {
             Field::Text(text) if redaction.is_secret(&named.name) => MASK.clone_into(text),
             Field::Text(text) => sanitize_text(text, redaction, MAX_MESSAGE),
             Field::Series(series) => dropped += sanitize_series(series, redaction),
-            Field::Number(_) | Field::Seconds(_) | Field::Bytes(_) | Field::Share(_) => (),
+            Field::Number(_)
+            | Field::Seconds(_)
+            | Field::Time(_)
+            | Field::Bytes(_)
+            | Field::Share(_) => (),
         }
     }
     dropped

@@ -41,11 +41,11 @@ impl Health {
     /// Returns the extension of type `E`, or the first by name if there are several. Use it to reach an extension that
     /// the node owns.
     pub fn extension<E: Extension>(&self) -> Option<Arc<E>> {
-        let downcast = |extension: Arc<dyn Any + Send + Sync>| extension.downcast().ok();
         let extensions = self.inner.extensions.lock();
-        extensions
-            .values()
-            .find_map(|extension| downcast(extension.clone()))
+        extensions.values().find_map(|extension| {
+            let any: Arc<dyn Any + Send + Sync> = extension.clone();
+            any.downcast().ok()
+        })
     }
 }
 
@@ -80,13 +80,19 @@ pub fn extension_metrics(health: &Health) -> Vec<Metric> {
     metrics
 }
 
-/// The [sections](Extension::section) by the names of their extensions.
-pub fn extension_sections(health: &Health) -> BTreeMap<String, Section> {
+/// The [sections](Extension::sections) that have rows, by the names of their extensions.
+pub fn extension_sections(health: &Health) -> BTreeMap<String, Vec<Section>> {
     let redaction = &health.shared().redaction;
-    let sections = read_all(health, |name, extension| {
-        Some((name, extension.section()?.sanitize(redaction)))
-    });
-    sections.into_iter().flatten().collect()
+    let mut by_name = BTreeMap::<_, Vec<_>>::new();
+    for (name, sections) in read_all(health, |name, extension| (name, extension.sections())) {
+        for section in sections {
+            if !section.rows.is_empty() {
+                let shown = by_name.entry(name.clone()).or_default();
+                shown.push(section.sanitize(redaction));
+            }
+        }
+    }
+    by_name
 }
 
 /// The [command](Extension::commands) `name`, from the first extension that has it.
@@ -111,9 +117,11 @@ pub fn extension_guards(health: &Health) -> Vec<Arc<dyn Guard>> {
 
 /// The extensions that have jobs to [drain](Extension::drain), with their names and timeouts.
 pub fn extension_drains(health: &Health) -> Vec<(String, Duration, Arc<dyn Extension>)> {
-    let all = health.inner.extensions.all().into_iter();
-    all.filter_map(|(name, extension)| {
-        Some((name, catch(|| extension.drain_timeout()).ok()??, extension))
-    })
-    .collect()
+    let mut drains = Vec::new();
+    for (name, extension) in health.inner.extensions.all() {
+        if let Ok(Some(timeout)) = catch(|| extension.drain_timeout()) {
+            drains.push((name, timeout, extension));
+        }
+    }
+    drains
 }

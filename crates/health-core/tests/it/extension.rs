@@ -23,8 +23,8 @@ impl Extension for Leaky {
         vec![Metric::gauge("up", "Up.").series(["url"], [(["ssn=hunter2"], 1.0)])]
     }
 
-    fn section(&self) -> Option<Section> {
-        Some(Section::new("Leaky", [Row::new("ssn=hunter2")]))
+    fn sections(&self) -> Vec<Section> {
+        vec![Section::new("Leaky", [Row::new("ssn=hunter2")])]
     }
 }
 

@@ -68,7 +68,6 @@ struct Runs {
 
 #[derive(Serialize)]
 struct SectionJson<'a> {
-    name: &'a str,
     title: &'a str,
     dropped: u64,
     rows: &'a [Row],
@@ -106,9 +105,9 @@ pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
             .map(|change| transition(change))
             .collect(),
         sections: sections
-            .iter()
-            .map(|(name, section)| SectionJson {
-                name,
+            .values()
+            .flatten()
+            .map(|section| SectionJson {
                 title: &section.title,
                 dropped: section.dropped,
                 rows: &section.rows,
@@ -211,16 +210,15 @@ fn schedule(check: &CheckState) -> String {
 impl Runs {
     fn of(history: &History) -> Self {
         let skipped = history.entries.len().saturating_sub(RUNS);
-        let entries = || history.entries.iter().skip(skipped);
-        Self {
-            status: entries()
-                .map(|entry| match entry.status {
-                    Status::Healthy => 'h',
-                    Status::Degraded => 'd',
-                    Status::Unhealthy => 'u',
-                })
-                .collect(),
-            latency_ms: entries().map(|entry| millis(entry.latency)).collect(),
+        let mut runs = Self::default();
+        for entry in history.entries.iter().skip(skipped) {
+            runs.status.push(match entry.status {
+                Status::Healthy => 'h',
+                Status::Degraded => 'd',
+                Status::Unhealthy => 'u',
+            });
+            runs.latency_ms.push(millis(entry.latency));
         }
+        runs
     }
 }

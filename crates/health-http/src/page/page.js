@@ -71,9 +71,18 @@ function formatOffset(ms) {
 function formatDateTime(ms) {
   const at = new Date(ms);
   const date = `${at.getFullYear()}-${twoDigits(at.getMonth() + 1)}-${twoDigits(at.getDate())}`;
-  return nodeNow() - ms < 43_200_000 ? formatTime(ms) : `${date} ${formatTime(ms)}`;
+  return Math.abs(nodeNow() - ms) < 43_200_000 ? formatTime(ms) : `${date} ${formatTime(ms)}`;
 }
 const formatWithOffset = (ms) => `${formatDateTime(ms)} ${formatOffset(ms)}`;
+function formatRelative(ms) {
+  const ahead = Math.floor((ms - nodeNow()) / 1000);
+  return ahead > 0 ? `in ${formatDuration(ahead).replace(".0", "")}` : ago(ms);
+}
+// Messages are also written to logs, so their times are in RFC 3339. The page shows them like its other times.
+const RFC_3339 = /\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z\b/g;
+function formatMessage(message) {
+  return message.replace(RFC_3339, (text) => (Number.isNaN(Date.parse(text)) ? text : formatWithOffset(Date.parse(text))));
+}
 const formatNumber = (value) => (value == null ? "unknown" : value.toLocaleString(undefined, { maximumFractionDigits: 3 }));
 // A score below 1 is never rounded to 1.
 const formatScore = (value) => (value < 1 ? Math.min(value, 0.99) : 1).toFixed(2);
@@ -247,7 +256,7 @@ function render() {
     setText($("announcement"), `the node is ${announcedStatus}`);
   }
   setText($("node-name"), node.node_id || "Health");
-  setText($("node-message"), node.message);
+  setText($("node-message"), formatMessage(node.message));
   document.title = `${ICONS[KIND_OF_STATUS[status]] ?? "?"} ${node.node_id || "Health"}: ${status}`;
   renderSections();
   renderChecks();
@@ -297,7 +306,7 @@ function updateCheck(check) {
   let entry = checks.get(check.name);
   if (!entry) checks.set(check.name, entry = { row: newRow(check.name) });
   entry.check = check;
-  entry.searchText = [check.name, check.message, check.impact.replace("_", " "), check.description, ...check.tags].join("\n").toLowerCase();
+  entry.searchText = [check.name, formatMessage(check.message), check.impact.replace("_", " "), check.description, ...check.tags].join("\n").toLowerCase();
   renderRow(entry.row, check);
 }
 
@@ -329,7 +338,7 @@ function renderRow(row, check) {
   setAttribute(row, "data-state", kind);
   setText(row.state, `${ICONS[kind]} ${kind === "off" ? "disabled" : check.status}`);
   // The description is shown only for a healthy check, because it does not explain a failure.
-  setText(row.message, check.message || (kind === "healthy" ? check.description : ""));
+  setText(row.message, formatMessage(check.message) || (kind === "healthy" ? check.description : ""));
   const tags = [];
   if (check.impact === "critical") tags.push("critical");
   if (check.impact === "informational") tags.push("informational");
@@ -463,16 +472,16 @@ document.addEventListener("keydown", (event) => {
   if (event.key === "/" && !/input|textarea/i.test(event.target.tagName)) { event.preventDefault(); $("search").focus(); }
 });
 
-// --- sections: lag, shutdown, and those of the service ------------------------------------------
+// --- sections: lag, cluster, and those of the service ------------------------------------------
 
 function renderSections() {
   // A shutdown in progress comes first.
   const stopping = (section) => section.rows.some((row) => row.status === "stopping");
   const sections = [...node.sections.filter(stopping), ...node.sections.filter((section) => !stopping(section))];
-  const names = sections.map((section) => section.name).join("\n");
+  const titles = sections.map((section) => section.title).join("\n");
   const box = $("sections");
-  if (box.dataset.names !== names) {
-    box.dataset.names = names;
+  if (box.dataset.titles !== titles) {
+    box.dataset.titles = titles;
     box.replaceChildren(...sections.map((section) => el("section", { "aria-label": section.title }, el("h2"), el("div", { class: "card", tabindex: "0" }))));
   }
   sections.forEach((section, i) => {
@@ -480,32 +489,51 @@ function renderSections() {
     const notes = [];
     if (section.dropped) notes.push(el("span", { class: "note" }, `${section.dropped} not shown`));
     head.replaceChildren(section.title, ...notes);
-    const columns = [...new Set(section.rows.flatMap((row) => row.fields.map((field) => field.name)))].filter((name) => name !== "state");
-    card.hidden = section.rows.length === 0;
-    card.replaceChildren(el("table", {},
-      el("thead", {}, el("tr", {}, ...["status", "name", ...columns, "message"].map((name) => el("th", { scope: "col" }, name.replaceAll("_", " "))))),
-      el("tbody", {}, ...section.rows.map((row) => sectionRow(row, columns)))));
+    card.replaceChildren(sectionTable(section.rows));
   });
 }
 
+// A column is left out if it is empty in every row.
+function sectionTable(rows) {
+  const fields = rows.flatMap((row) => row.fields).filter((field) => field.name !== "state" && field.value !== "");
+  const columns = {
+    hasStatus: rows.some((row) => statusWord(row) !== ""),
+    fields: [...new Set(fields.map((field) => field.name))],
+    hasMessage: rows.some((row) => row.message !== ""),
+  };
+  const headings = ["name", ...columns.fields];
+  if (columns.hasStatus) headings.unshift("status");
+  if (columns.hasMessage) headings.push("message");
+  return el("table", {},
+    el("thead", {}, el("tr", {}, ...headings.map((name) => el("th", { scope: "col" }, name.replaceAll("_", " "))))),
+    el("tbody", {}, ...rows.map((row) => sectionRow(row, columns))));
+}
+
+// A text field named `state` is shown instead of the status, with the icon of the status.
+const statusWord = (row) => row.fields.find((it) => it.name === "state" && it.kind === "text")?.value ?? row.status ?? "";
+
 function sectionRow(row, columns) {
   const kind = KIND_OF_STATUS[row.status] ?? "off";
-  // A text field named `state` is shown instead of the status, with the icon of the status.
-  const word = row.fields.find((it) => it.name === "state" && it.kind === "text")?.value ?? row.status ?? "";
-  const status = row.status == null ? word : `${ICONS[kind]} ${word}`;
-  const cells = columns.map((name) => {
+  const line = el("tr", { "data-state": kind });
+  if (columns.hasStatus) {
+    const status = row.status == null ? statusWord(row) : `${ICONS[kind]} ${statusWord(row)}`;
+    line.append(el("td", { class: "status" }, el("span", { class: "state" }, status)));
+  }
+  line.append(el("th", { scope: "row" }, row.name));
+  for (const name of columns.fields) {
     const field = row.fields.find((it) => it.name === name);
-    return el("td", { class: field?.kind === "text" ? "value text" : "value", "data-name": name.replaceAll("_", " ") }, ...(field ? [renderValue(field)].flat() : []));
-  });
-  return el("tr", { "data-state": kind },
-    el("td", {}, el("span", { class: "state" }, status)),
-    el("th", { scope: "row" }, row.name), ...cells, el("td", { class: "words" }, row.message));
+    const attributes = { class: field?.kind === "text" ? "value text" : "value", "data-name": name.replaceAll("_", " ") };
+    line.append(el("td", attributes, ...(field ? [renderValue(field)].flat() : [])));
+  }
+  if (columns.hasMessage) line.append(el("td", { class: "words" }, formatMessage(row.message)));
+  return line;
 }
 
 function renderValue({ name, kind, value }) {
   switch (kind) {
     case "text": return value;
     case "seconds": return value == null ? "unknown" : formatDuration(value);
+    case "time": return el("time", { datetime: new Date(value).toJSON(), title: formatWithOffset(value) }, formatRelative(value));
     case "bytes": return formatBytes(value);
     case "share": return value == null ? "unknown" : [el("progress", { max: 1, value, "aria-label": name }), ` ${Math.round(value * 100)} %`];
     case "series": return chart(name, value);
@@ -521,8 +549,10 @@ function chart(name, { unit, points, forecast, limits }) {
   // The forecast begins at the last value.
   let future = forecast.filter((it) => it.every((value) => value != null));
   if (future.length && last) future = [[last[0], last[1], last[1], last[1]], ...future];
+  const hasInterval = future.some(([, lower, , upper]) => lower < upper);
   const xs = [...known.map(([x]) => x), ...future.map(([x]) => x), 0];
-  const [left, right] = [Math.min(...xs), Math.max(...xs, 1)];
+  const left = Math.min(...xs);
+  const right = Math.max(...xs, 1);
   // The scale reaches at least a quarter of the lowest limit, so that small values look small. Limits
   // far above the values are left out and a wide interval is cut off, so that the values stay readable.
   const lowest = Math.min(...limits.map(([, y]) => y ?? Infinity));
@@ -535,11 +565,12 @@ function chart(name, { unit, points, forecast, limits }) {
   const path = (list) => (list.length ? `M${list.map(([a, b]) => `${x(a)} ${y(b)}`).join("L")}` : "");
   const graphic = svg("svg", { class: "chart", viewBox: `0 0 200 ${CHART_HEIGHT}`, preserveAspectRatio: "none", role: "img" });
   graphic.append(svg("path", { class: "now", d: `M${x(0)} 0V${CHART_HEIGHT}` }));
-  if (future.length) {
-    const [lower, upper] = [future.map(([t, low]) => [t, low]), future.map(([t, , , high]) => [t, high])];
+  if (hasInterval) {
+    const lower = future.map(([t, low]) => [t, low]);
+    const upper = future.map(([t, , , high]) => [t, high]);
     graphic.append(svg("path", { class: "interval", d: `${path(lower)}L${upper.reverse().map(([a, b]) => `${x(a)} ${y(b)}`).join("L")}z` }));
-    graphic.append(svg("path", { class: "forecast", d: path(future.map(([t, , value]) => [t, value])) }));
   }
+  if (future.length) graphic.append(svg("path", { class: "forecast", d: path(future.map(([t, , value]) => [t, value])) }));
   graphic.append(svg("path", { class: "measured", d: path(known) }));
   const shownUnit = unit ? ` ${unit}` : "";
   const formatAmount = (value) => `${formatNumber(+value.toPrecision(2))}${shownUnit}`;
@@ -548,7 +579,8 @@ function chart(name, { unit, points, forecast, limits }) {
   const plot = el("div", { class: "plot" }, graphic, el("span", { class: "top", ...hidden }, formatAmount(top)));
   let nextFree = -Infinity;
   for (const limit of visible) {
-    const [at, kind] = [y(limit[1]), LIMIT_STATES[limit[0]] ?? "off"];
+    const at = y(limit[1]);
+    const kind = LIMIT_STATES[limit[0]] ?? "off";
     graphic.append(svg("path", { class: "limit", "data-state": kind, d: `M0 ${at}H200` }));
     // A name that would cover another one is only in the text for screen readers.
     if (at < nextFree) continue;
@@ -561,9 +593,16 @@ function chart(name, { unit, points, forecast, limits }) {
   const key = (kind, text) => [el("i", { class: `key ${kind}` }), text];
   const offScale = limits.filter((limit) => limit[1] != null && !visible.includes(limit));
   const legend = el("p", hidden, ...key("measured", "measured"),
-    ...(future.length ? [...key("forecast", "forecast"), ...key("interval", widest > top ? `interval, up to ${formatAmount(widest)}` : "interval")] : []),
+    ...(future.length ? key("forecast", "forecast") : []),
+    ...(hasInterval ? key("interval", widest > top ? `interval, up to ${formatAmount(widest)}` : "interval") : []),
     ...(offScale.length ? [el("span", {}, `off the scale: ${offScale.map(describeLimit).join(", ")}`)] : []));
-  const words = [last ? `now ${formatAmount(last[1])}` : "", `${formatDuration(-left)} past`, future.length ? `in ${formatDuration(right)} ${formatAmount(future.at(-1)[2])}, at most ${formatAmount(future.at(-1)[3])}` : "", ...limits.filter(([, value]) => value != null).map(describeLimit)];
+  const words = [
+    last ? `now ${formatAmount(last[1])}` : "",
+    `${formatDuration(-left)} past`,
+    future.length ? `in ${formatDuration(right)} ${formatAmount(future.at(-1)[2])}` : "",
+    hasInterval ? `at most ${formatAmount(future.at(-1)[3])}` : "",
+    ...limits.filter(([, value]) => value != null).map(describeLimit),
+  ];
   graphic.setAttribute("aria-label", `${name}: ${words.filter(Boolean).join(", ")}`);
   return el("div", { class: "chart-box" }, plot, timeAxis(left, right, x(0) / 2, future.length > 0), legend);
 }
@@ -599,7 +638,7 @@ function renderTimeline() {
     return el("li", { "data-state": kind },
       el("time", { datetime: new Date(it.at).toISOString() }, formatOffset(it.at) === here ? formatDateTime(it.at) : formatWithOffset(it.at)),
       el("span", { class: "name" }, it.subject),
-      el("span", {}, el("span", { class: "state" }, `${it.from} → ${ICONS[kind]} ${it.to}`), " ", el("span", { class: "words" }, it.message)));
+      el("span", {}, el("span", { class: "state" }, `${it.from} → ${ICONS[kind]} ${it.to}`), " ", el("span", { class: "words" }, formatMessage(it.message))));
   }));
   $("no-transitions").hidden = node.transitions.length > 0;
 }

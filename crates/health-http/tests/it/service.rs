@@ -81,9 +81,9 @@ impl Extension for Standby {
         names.map(|name| Metric::gauge(name, "").value(12.3)).into()
     }
 
-    fn section(&self) -> Option<Section> {
+    fn sections(&self) -> Vec<Section> {
         let row = Row::new("standby-1").field("lag", Field::Seconds(12.3));
-        Some(Section::new("Replication lag", [row]))
+        vec![Section::new("Replication lag", [row])]
     }
 }
 

@@ -38,8 +38,7 @@ impl Extension for LagExtension {
         metrics(&self.0)
     }
 
-    fn section(&self) -> Option<Section> {
-        let section = section(&self.0, self.0.now());
-        (!section.rows.is_empty()).then_some(section)
+    fn sections(&self) -> Vec<Section> {
+        vec![section(&self.0, self.0.now())]
     }
 }

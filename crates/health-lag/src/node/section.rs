@@ -13,6 +13,8 @@ use crate::predict::forecast::{Crossing, Forecast};
 
 /// The number of points of the forecast in the chart.
 const STEPS: u32 = 20;
+/// A shorter lag counts as zero: a regression over past lags rarely predicts exactly zero.
+const NEGLIGIBLE_LAG: Duration = Duration::from_millis(1);
 
 /// A row for each failing source, and then for each follower, the worst first.
 pub(crate) fn section(monitor: &LagMonitor, now: Duration) -> Section {
@@ -52,13 +54,22 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
     if let Some(predicted) = status.predicted {
         row = row.field("predicted", Field::Seconds(predicted.lag.as_secs_f64()));
     }
-    let past = |(age, lag): (Duration, Duration)| [-age.as_secs_f64(), lag.as_secs_f64()];
-    let points: Vec<_> = status.history().map(past).collect();
+    let points: Vec<_> = status
+        .history()
+        .map(|(age, lag)| [-age.as_secs_f64(), lag.as_secs_f64()])
+        .collect();
     if !points.is_empty() {
         let age = status.last_sample_age.unwrap_or_default();
         let mut series = Series::new("s", points);
         let future = forecasts.iter().map(|forecast| point(forecast, age));
         series.forecast = future.collect();
+        if stays_caught_up(status) {
+            // The interval would still widen beyond the limits, and make a healthy follower look alarming.
+            for [_, lower, expected, upper] in &mut series.forecast {
+                *lower = *expected;
+                *upper = *expected;
+            }
+        }
         series.limits = vec![
             ("warning".to_owned(), status.warning.as_secs_f64()),
             ("critical".to_owned(), status.critical.as_secs_f64()),
@@ -71,6 +82,14 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
         }
         Crossing::Already => row.field("critical in", Field::Text("now".to_owned())),
         Crossing::Never | Crossing::Unknown => row,
+    }
+}
+
+/// Whether both the lag and its prediction are zero.
+fn stays_caught_up(status: &FollowerStatus) -> bool {
+    match (status.lag_duration(), status.predicted) {
+        (Some(lag), Some(predicted)) => lag.max(predicted.lag) < NEGLIGIBLE_LAG,
+        _ => false,
     }
 }
 
@@ -159,6 +178,36 @@ mod tests {
             panic!("no breach is forecast: {:?}", rows[0]);
         };
         assert!((left - 10.0).abs() < 1.0, "{left}");
+    }
+
+    fn has_interval(row: &Row) -> bool {
+        let forecast = &series(row).forecast;
+        assert!(!forecast.is_empty(), "{row:?}");
+        forecast.iter().any(|[_, lower, _, upper]| lower < upper)
+    }
+
+    #[test]
+    fn there_is_no_interval_while_the_lag_and_its_prediction_are_zero() {
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
+        let follower = monitor.register("a", None, Duration::ZERO).unwrap();
+        for second in 0..=10 {
+            let sample = Sample::new(second, second);
+            follower.push_at(secs(second), sample).unwrap();
+        }
+        let caught_up = monitor.statuses_at(secs(10)).remove(0);
+        let future = forecasts(&monitor, &caught_up).unwrap();
+        assert!(future.iter().any(|it| it.lower < it.upper), "{future:?}");
+        assert!(!has_interval(&row(&caught_up, &future)));
+
+        let mut rising = caught_up.clone();
+        rising.predicted.as_mut().unwrap().lag = secs(1);
+        assert!(has_interval(&row(&rising, &future)));
+
+        follower.push_at(secs(12), Sample::new(12, 10)).unwrap();
+        follower.push_at(secs(14), Sample::new(14, 10)).unwrap();
+        let mut recovering = monitor.statuses_at(secs(14)).remove(0);
+        recovering.predicted = caught_up.predicted;
+        assert!(has_interval(&row(&recovering, &future)));
     }
 
     #[test]

@@ -85,7 +85,7 @@ async fn the_output_is_bounded_with_10_000_failing_followers() {
     let metrics = scrape(&health);
     assert_eq!(metrics.matches("health_lag_level{").count(), 1_000);
     assert!(metrics.contains("health_lag_followers_not_shown 9000"));
-    assert_eq!(extension_sections(&health)["lag"].dropped, 10_000 - 256);
+    assert_eq!(extension_sections(&health)["lag"][0].dropped, 10_000 - 256);
 }
 
 #[tokio::test(start_paused = true)]

@@ -21,7 +21,7 @@ async fn the_section_shows_the_followers() {
             .unwrap();
         sleep(Duration::from_secs(1)).await;
     }
-    let row = || extension_sections(&health)["lag"].rows[0].clone();
+    let row = || extension_sections(&health)["lag"][0].rows[0].clone();
     assert_eq!(row().status, Some(CheckStatus::Healthy));
     assert!(
         row()
@@ -48,6 +48,6 @@ async fn the_section_shows_the_followers() {
             .unwrap();
     }
     sleep(Duration::from_secs(2)).await;
-    let state = extension_sections(&health)["lag"].clone();
+    let state = extension_sections(&health)["lag"][0].clone();
     assert_eq!((state.rows.len(), state.dropped), (256, 44));
 }

@@ -239,7 +239,7 @@ async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
         let check = health.check_state("lag").unwrap();
         assert_eq!(check.status(), CheckStatus::Unhealthy);
         assert!(check.details().unwrap().get("lag").is_some());
-        let row = &extension_sections(&health)["lag"].rows[0];
+        let row = &extension_sections(&health)["lag"][0].rows[0];
         assert!(row.message.contains(words), "{row:?}");
         let metrics = extension_metrics(&health);
         let has_series = metrics.iter().any(|metric| {

@@ -1,6 +1,6 @@
 //! Sections: replication lag, and those of the service.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use health_core::{
     CheckExt, CheckStatus, check_fn,
@@ -20,8 +20,8 @@ const LONG: Duration = Duration::from_hours(1);
 struct Rows(Vec<Row>);
 
 impl Extension for Rows {
-    fn section(&self) -> Option<Section> {
-        Some(Section::new("Replication", self.0.clone()))
+    fn sections(&self) -> Vec<Section> {
+        vec![Section::new("Replication", self.0.clone())]
     }
 }
 
@@ -113,6 +113,55 @@ fn rows_and_charts() {
     });
 }
 
+/// An extension that shows fixed tables.
+struct Tables(Vec<Section>);
+
+impl Extension for Tables {
+    fn sections(&self) -> Vec<Section> {
+        self.0.clone()
+    }
+}
+
+#[test]
+fn tables_have_no_empty_columns_and_readable_times() {
+    let served = Served::new(|service| service);
+    browse(async |browser| {
+        let now = SystemTime::now();
+        let job = Row::new("import")
+            .status(CheckStatus::Healthy)
+            .field("version", Field::Text(String::new()))
+            .field("due", Field::Time(now + Duration::from_hours(5)));
+        let action = Row::new("flush")
+            .field("when", Field::Time(now - Duration::from_hours(3)))
+            .message("unfinished since 2020-06-15T12:00:00.123456789Z");
+        let tables = Tables(vec![
+            Section::new("Incidents", []),
+            Section::new("Jobs", [job]),
+            Section::new("Actions", [action]),
+        ]);
+        served.health.attach("tables", tables).unwrap();
+        let zone = json!({ "timezoneId": "UTC" });
+        browser.emulate("Emulation.setTimezoneOverride", zone).await;
+        browser.open_page(&served.address).await;
+        let cells = "[...document.querySelectorAll('#sections section')]\
+                     .map((it) => [...it.querySelectorAll('h2, th, td')].map((it) => it.textContent).join('|'))";
+        assert_eq!(
+            browser.eval(cells).await,
+            json!([
+                "Jobs|status|name|due|✓ healthy|import|in 5 h",
+                "Actions|name|when|message|flush|3 h ago|unfinished since 2020-06-15 12:00:00 UTC",
+            ])
+        );
+        browser.set_width(400).await;
+        browser.until("window.innerWidth === 400").await;
+        let fits = "[...document.querySelectorAll('#sections time')]\
+                    .map((it) => it.getClientRects().length === 1 && it.getBoundingClientRect().right < 400)";
+        assert_eq!(browser.eval(fits).await, json!([true, true]));
+        let violations = browser.violations().await;
+        assert!(violations.is_empty(), "{}", violations.join("\n"));
+    });
+}
+
 /// Both sources of PostgreSQL watch a standby whose replay is paused, which fills every column.
 #[test]
 fn nothing_in_the_lag_table_is_cut_off() {
@@ -167,6 +216,12 @@ fn the_lag_of_the_replica_is_shown() {
         for part in ["Replication lag", "replica", "leader", "critical 30 s"] {
             assert!(shown.contains(part), "{part}: {shown}");
         }
+        // The replica is caught up, so its forecast has no interval.
+        browser
+            .until("document.querySelector('#sections .chart .forecast')")
+            .await;
+        let intervals = "document.querySelectorAll('#sections .interval').length";
+        assert_eq!(browser.eval(intervals).await, 0);
     });
 }
 
@@ -183,10 +238,13 @@ fn a_growing_lag_shows_when_it_will_be_critical() {
         // A column on a desktop; on a phone the name is beside the value. The message does not repeat it.
         let head = browser.text("#sections thead").await;
         assert!(head.contains("critical in"), "{head}");
-        let message = browser.text("#sections .words").await;
+        let message = browser.text("#sections tbody").await;
         assert!(!message.contains("reaches"), "{message}");
         browser
             .until("document.querySelector('#sections .chart .forecast')?.getAttribute('d')")
+            .await;
+        browser
+            .until("document.querySelector('#sections .chart .interval')")
             .await;
         browser.emulate_phone().await;
         let named = format!(
