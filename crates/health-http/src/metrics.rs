@@ -204,7 +204,7 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
         let impact = check.spec().impact().as_str();
         ([check.name(), impact, status_label(check)], 1.0)
     });
-    // The score is 0 before the first result, and frozen while the check is disabled. Both would raise false alerts.
+    // The score is 0 before the first result and while the check is disabled, which would raise false alerts.
     let scores = checks
         .iter()
         .filter(|check| check.is_enabled() && check.runs() > 0)
@@ -224,7 +224,7 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
         .series(["check", "impact", "status"], statuses),
         Metric::gauge(
             "health_check_score",
-            "The share of healthy results in the history of the check, 0 to 1.",
+            "The score of the check: the share of its recent results that were healthy, 0 to 1.",
         )
         .series(["check"], scores),
         Metric::gauge(

@@ -34,7 +34,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use crate::model::history::History;
+use crate::model::history::{self, History};
 use crate::model::hysteresis::Hysteresis;
 use crate::model::moment::{Moment, Now};
 use crate::model::spec::Spec;
@@ -165,6 +165,16 @@ impl Entry {
         }
     }
 
+    /// The score, from 0 to 1. Runs are samples over time, so their mean describes the recent past. A reporter may
+    /// report only changes: the mean of its reports would keep an old failure forever, and hide a lasting one.
+    pub(super) fn score(&self) -> f64 {
+        match self.counts() {
+            Counts::As(status) if self.is_reporter() => history::score_of(status),
+            Counts::As(_) => self.history.score(),
+            Counts::AsUnknown | Counts::NotAtAll => 0.0,
+        }
+    }
+
     /// Whether it counts as unhealthy or unknown.
     pub(super) fn is_failing(&self) -> bool {
         matches!(
@@ -289,7 +299,6 @@ impl Entry {
             .push(now.wall, latency.unwrap_or_default(), &outcome);
         let state = Arc::make_mut(&mut self.state);
         state.record(outcome, details_dropped, latency, now.wall);
-        state.score = self.history.score();
     }
 
     /// Makes the latest result valid from `now` on.
@@ -330,6 +339,7 @@ impl Entry {
         let counted = self.counts() != Counts::NotAtAll;
         let confirmation = self.hysteresis.confirmation(self.spec.thresholds);
         let confirmation = confirmation.filter(|_| self.enabled && self.is_valid());
+        let score = self.score();
         let old = &self.state;
         let from = old.status;
         // Reports share the snapshot, so changing it means copying it.
@@ -337,6 +347,7 @@ impl Entry {
             || cause != old.cause
             || counted != old.counted
             || confirmation != old.confirmation
+            || score.total_cmp(&old.score).is_ne()
         {
             let state = Arc::make_mut(&mut self.state);
             state.status = status;
@@ -344,6 +355,7 @@ impl Entry {
             state.enabled = self.enabled;
             state.counted = counted;
             state.confirmation = confirmation;
+            state.score = score;
             if status != from {
                 state.since = now.wall;
             }

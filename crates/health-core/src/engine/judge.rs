@@ -207,17 +207,17 @@ pub(super) fn inputs<'a>(
 ) -> Vec<Input<'a>> {
     let mut inputs = Vec::with_capacity(checks.len());
     for (check, impact) in members(checks, scope) {
-        let (status, rating) = match check.counts() {
+        let (status, score) = match check.counts() {
             Counts::NotAtAll => continue,
             _ if excluded.contains(check.name()) => (Some(Status::Healthy), 1.0),
             Counts::AsUnknown => (None, 0.0),
-            Counts::As(status) => (Some(status), check.state.score),
+            Counts::As(status) => (Some(status), check.score()),
         };
         inputs.push(Input {
             name: check.name(),
             impact,
             status,
-            score: rating,
+            score,
             is_stale: status.is_none() && check.has_result(),
         });
     }

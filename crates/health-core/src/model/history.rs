@@ -113,6 +113,12 @@ impl History {
     }
 }
 
+/// The score of one result.
+#[allow(clippy::cast_precision_loss, reason = "at most 2")]
+pub(crate) fn score_of(status: Status) -> f64 {
+    points(status) as f64 / 2.0
+}
+
 /// Twice the score of a run, as an integer.
 fn points(status: Status) -> u64 {
     match status {

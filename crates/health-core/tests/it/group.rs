@@ -6,8 +6,9 @@ use health_core::{
     Aggregation, CheckExt, Error, Group, Health, NodeStatus, Outcome, Probe, Registration,
     ReporterSpec, Status, check_fn,
 };
+use tokio::time::sleep;
 
-use crate::support::{ManualCheck, names, settle};
+use crate::support::{ManualCheck, names, secs, settle};
 use NodeStatus::{Degraded as D, Healthy as H, Unhealthy as U};
 
 fn part(name: &str, status: Status) -> Registration {
@@ -266,6 +267,36 @@ async fn a_score_depends_on_the_history() {
         assert_eq!(health.verdict(Probe::Ready).status, H);
     }
     assert_eq!(observed, [H, H, H, D, U, U, U, D]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_score_of_a_reporter_follows_its_current_status() {
+    let health = Health::new();
+    let spec = ReporterSpec::new("queue").heartbeat(secs(10));
+    let queue = health.register_reporter(spec).unwrap();
+    let scored = Group::listed("scored", ["queue"]).aggregation(Aggregation::score());
+    health.register_group(scored.critical()).unwrap();
+    health.start().unwrap();
+
+    // A failure that is over leaves no trace, neither in the reporter's score nor in that of the group's check.
+    queue.set_unhealthy("full");
+    queue.set_healthy();
+    assert_eq!(health.report().score_status(), Status::Healthy);
+    assert!(health.verdict(Probe::Ready).passing);
+
+    // Many healthy reports do not hide a failure that lasts.
+    for _ in 0..100 {
+        queue.set_healthy();
+    }
+    queue.set_unhealthy("full");
+    assert_eq!(verdict(&health, "scored"), U);
+
+    // Nor do they hide a missed heartbeat.
+    queue.set_healthy();
+    assert_eq!(verdict(&health, "scored"), H);
+    sleep(secs(11)).await;
+    assert_eq!(verdict(&health, "scored"), U);
+    assert!(health.check_state("queue").unwrap().score() < 1e-6);
 }
 
 #[tokio::test(start_paused = true)]

@@ -107,7 +107,7 @@ impl Schedule {
             let expected = Expected {
                 is_critical: model.spec.impact == Impact::Critical,
                 status,
-                score: status.map_or(0.0, |_| model.score()),
+                score: status.map_or(0.0, |status| model.score(status)),
             };
             let counts = model.counts(self.now) && model.spec.impact != Impact::Informational;
             (counts && is_selected(model)).then_some((model, expected))

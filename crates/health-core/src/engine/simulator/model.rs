@@ -100,13 +100,16 @@ impl CheckModel {
         self.enabled && is_required && !self.has_passed
     }
 
-    /// The mean of the results in the history, to six decimals.
-    pub(super) fn score(&self) -> f64 {
+    /// The mean of the results in the history, to six decimals. For a reporter only its `current` status counts.
+    pub(super) fn score(&self, current: Status) -> f64 {
         let millionths = |status: &Status| match status {
             Status::Healthy => 1_000_000,
             Status::Degraded => 500_000,
             Status::Unhealthy => 0,
         };
+        if self.reporter {
+            return f64::from(millionths(&current)) / 1e6;
+        }
         let history = self.results.iter().rev().take(self.spec.history);
         let count = u32::try_from(history.len()).unwrap().max(1);
         f64::from(history.map(millionths).sum::<u32>() / count) / 1e6

@@ -101,8 +101,7 @@ async fn a_check_has_a_score_while_it_is_enabled_and_has_a_result() {
     assert!(!samples(&service).await.contains(SCORE));
 
     queue.set_degraded("full");
-    queue.set_healthy();
-    assert!(samples(&service).await.contains(&format!("{SCORE} 0.75\n")));
+    assert!(samples(&service).await.contains(&format!("{SCORE} 0.5\n")));
 
     health.disable("queue").unwrap();
     assert!(!samples(&service).await.contains(SCORE));
