@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use futures_util::future::AbortHandle;
 use health_core::Status;
+#[cfg(any(feature = "admin", feature = "config", feature = "recovery"))]
+use health_core::integration::Summary;
 use health_core::integration::{RequestStats, WeakHealth, error_chain, extension_state, lock};
 use serde::Serialize;
 use tokio::sync::broadcast;
@@ -80,7 +82,6 @@ pub(crate) struct Shared {
 }
 
 /// What the lock protects. No code of the node or of the user runs under the lock.
-#[derive(Default)]
 pub(crate) struct State {
     pub(crate) member_list: MemberList,
     pub(crate) notices: Notices,
@@ -128,10 +129,25 @@ impl State {
         let interval = timings.interval;
         Self {
             member_list: MemberList::new(me, interval),
+            notices: Notices::default(),
+            discovery: None,
             incidents: Incidents::new(interval * 2, lease * 2),
+            events: EventTracker::default(),
+            silent_members: SilentMembers::default(),
+            split_brain: SplitBrain::default(),
+            digests: DigestHistory::default(),
+            aggregates: Aggregates::default(),
             stability: Stability::new(lease),
+            cluster_jobs: ClusterJobs::default(),
+            leader: None,
+            summary: None,
+            source: None,
+            store_failure: None,
+            delete_refusal: None,
+            logged_reason: String::new(),
             may_be_restarting: true,
-            ..Self::default()
+            config: BTreeMap::new(),
+            beat: 0,
         }
     }
 
@@ -273,12 +289,20 @@ impl Shared {
 
     /// Records an action in the audit log. Never blocks or fails.
     #[cfg(any(feature = "admin", feature = "config", feature = "recovery"))]
-    pub(crate) fn audit(&self, who: &str, what: &str, result: &str) {
+    #[cfg_attr(
+        not(feature = "admin"),
+        expect(unused_variables, reason = "only `admin` shows the summary")
+    )]
+    pub(crate) fn audit(&self, who: &str, what: &str, result: &str, summary: &Summary) {
         let [who, what, result] = [who, what, result].map(|text| self.context.redaction.line(text));
         tracing::info!(target: "health::audit", who, what, result, "audit");
         #[cfg(feature = "admin")]
-        self.admin
-            .enqueue(&self.me, self.clock.unix_ms(), [who, what, result]);
+        self.admin.enqueue(
+            &self.me,
+            self.clock.unix_ms(),
+            [who, what, result],
+            &summary.map(|text| self.context.redaction.line(text)),
+        );
     }
 
     /// The jobs of the cluster at this moment, by name.

@@ -24,7 +24,7 @@ use crate::verdict::Verdict;
 
 pub use crate::driver::stall::{runtime_stall, watch_runtime};
 pub use crate::error::debug_as_sentence;
-pub use crate::extension::audit::AuditLog;
+pub use crate::extension::audit::{AuditLog, Summary};
 pub use crate::extension::recovery::RequestStats;
 pub use crate::extension::registry::ExtensionState;
 pub use crate::extension::section::{MAX_POINTS, MAX_ROWS};

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore, Store};
-use health_core::extension::{self, Extension, Role};
+use health_core::extension::{self, Extension, Field, Role};
+use health_core::integration::extension_sections;
 use health_core::{Health, Probe};
 use health_http::admin::{AdminError, AdminServer};
 use health_postgres::PostgresStore;
@@ -78,6 +79,20 @@ impl Node {
         );
         assert!(!text.contains("secret-"), "{text}");
         text
+    }
+
+    /// The page's recent actions, each as `action | subject | outcome`.
+    fn recent_actions(&self) -> Vec<String> {
+        let mut sections = extension_sections(&self.health).into_values().flatten();
+        let section = sections.find(|it| it.title == "Recent actions").unwrap();
+        let rows = section.rows.iter().map(|row| {
+            let subject = match &row.fields.first().unwrap().field {
+                Field::Text(text) => text.as_str(),
+                _ => "",
+            };
+            format!("{} | {subject} | {}", row.name, row.message)
+        });
+        rows.collect()
     }
 
     fn is_ready(&self) -> bool {
@@ -172,6 +187,33 @@ async fn each_command_requires_its_role() {
     }
     let log = a.expect("viewer", "audit show URL", 0, "the-viewer");
     assert_eq!(log.matches("`maintenance` requires").count(), 1, "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_page_names_the_subject_of_an_action_and_never_quotes_a_document() {
+    let store = MemoryStore::new();
+    let [a, b] = pair(async || store.clone()).await;
+    a.write("document", r#""hunter2""#);
+    a.expect("admin", "config set URL limit document", 1, "hunter2");
+    a.expect("operator", "maintenance on URL --member b", 0, "");
+    for expected in [
+        "config-set | document limit | requested",
+        "config | document limit | aborted: refused by the member `",
+        "config-set | document limit | failed",
+        "maintenance on | member b | done",
+    ] {
+        until(expected, || {
+            b.recent_actions()
+                .iter()
+                .any(|row| row.starts_with(expected))
+        });
+    }
+    for node in [&a, &b] {
+        let sections = format!("{:?}", extension_sections(&node.health));
+        assert!(!sections.contains("hunter2"), "{sections}");
+    }
+    a.expect("viewer", "audit show URL", 0, "hunter2");
+    a.expect("viewer", "audit verify URL", 0, "intact");
 }
 
 #[tokio::test(flavor = "multi_thread")]

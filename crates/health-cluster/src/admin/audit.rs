@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::extension::CommandError;
-use health_core::integration::AuditLog;
+use health_core::integration::{AuditLog, Summary};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -23,8 +23,8 @@ const NO_KEY: &str =
 
 #[async_trait]
 impl AuditLog for Shared {
-    fn record(&self, who: &str, what: &str, result: &str) {
-        self.audit(who, what, result);
+    fn record(&self, who: &str, what: &str, result: &str, summary: &Summary) {
+        self.audit(who, what, result, summary);
     }
 
     async fn flush(&self) -> Result<(), CommandError> {
@@ -115,7 +115,9 @@ fn acknowledge(shared: &Shared, segments: &Segments) {
         shared.lock().notices.audited = Some((shared.clock.unix_ms(), entry.number));
         if dropped > 0 {
             let result = format!("{dropped} entries are only in the log output");
-            shared.audit(&shared.me.name, "audit-overflow", &result);
+            let summary =
+                Summary::of_member("audit-overflow", &shared.me.name).with_outcome(&result);
+            shared.audit(&shared.me.name, "audit-overflow", &result, &summary);
         }
     }
 }

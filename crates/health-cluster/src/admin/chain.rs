@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use health_core::integration::Summary;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -26,6 +27,8 @@ pub(super) struct Action {
     pub(super) who: String,
     pub(super) what: String,
     pub(super) result: String,
+    #[serde(default)]
+    pub(super) summary: Summary,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,10 +74,15 @@ impl AuditKey {
             who,
             what,
             result,
+            summary,
         } = &entry.action;
         let number = entry.number;
         let previous = &entry.previous;
-        let signed = json!([number, previous, id, unix_ms, member, who, what, result]);
+        // An array, because the order of an object's fields depends on the features of `serde_json`.
+        let summary = [&summary.action, &summary.subject, &summary.outcome];
+        let signed = json!([
+            number, previous, id, unix_ms, member, who, what, result, summary
+        ]);
         self.sign(&signed.to_string())
     }
 
@@ -236,11 +244,14 @@ mod tests {
 
     #[test]
     fn a_golden_segment_is_readable() {
-        let segment = serde_json::json!([{
+        let mut segment = serde_json::json!([{
             "number": 1, "id": "01-1", "unix_ms": 9, "member": "a", "who": "ann", "what": "step-down",
             "result": "done", "key_id": "ab", "previous": "cd", "mac": "ef",
         }]);
         crate::tests::golden::assert_readable::<Vec<Entry>>(&segment, &["/0"]);
+        segment[0]["summary"] =
+            json!({"action": "step-down", "subject": "the leader", "outcome": "done"});
+        crate::tests::golden::assert_readable::<Vec<Entry>>(&segment, &["/0", "/0/summary"]);
     }
 
     fn log(length: usize) -> Segments {
@@ -263,7 +274,11 @@ mod tests {
         assert_eq!((entries[0].number, entries.len()), (101, 1010));
         let head = entries[1009].head();
         assert!(verify(&intact, &keys, Some(&head)).is_ok());
-        let cases: [(Edit, &str); 11] = [
+        let cases: [(Edit, &str); 12] = [
+            (
+                |log| at(log, 2)[0].action.summary.outcome.push('x'),
+                "entry 101 was changed",
+            ),
             (
                 |log| at(log, 2)[0].action.who.push('x'),
                 "entry 101 was changed",

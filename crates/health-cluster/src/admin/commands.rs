@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::TryFutureExt;
 use health_core::extension::{Command, CommandError, Extension, Role, Section};
-use health_core::integration::{AuditLog, MaintenanceRequest};
+use health_core::integration::{AuditLog, MaintenanceRequest, Summary};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -27,11 +27,14 @@ pub(crate) struct AdminExtension(pub(crate) Arc<Shared>);
 impl Extension for AdminExtension {
     fn commands(&self) -> Vec<Command> {
         let me = self.0.me.name.clone();
+        let receiver = me.clone();
         vec![
             self.command("members", Role::Viewer, members),
             self.command(MaintenanceRequest::COMMAND, Role::Operator, maintenance)
-                .urgent_if(move |arguments| is_forced_on(&me, arguments)),
-            self.command("step-down", Role::Operator, step_down),
+                .urgent_if(move |arguments| is_forced_on(&me, arguments))
+                .summarized_by(move |request| summarize_maintenance(&receiver, &request)),
+            self.command("step-down", Role::Operator, step_down)
+                .summarized_by(|_: Value| Summary::new("step-down", "the leader")),
             self.command("audit-show", Role::Viewer, audit::show),
             self.command("audit-verify", Role::Viewer, audit::verify),
         ]
@@ -68,6 +71,15 @@ impl AdminExtension {
 fn is_forced_on(name: &str, arguments: &Value) -> bool {
     MaintenanceRequest::deserialize(arguments)
         .is_ok_and(|request| request.force && request.is_for(name))
+}
+
+fn summarize_maintenance(receiver: &str, request: &MaintenanceRequest) -> Summary {
+    let action = if request.on {
+        "maintenance on"
+    } else {
+        "maintenance off"
+    };
+    Summary::of_member(action, request.member.as_deref().unwrap_or(receiver))
 }
 
 #[allow(clippy::unused_async, reason = "a handler returns a future")]

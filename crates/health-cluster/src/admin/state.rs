@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use health_core::integration::{lock, truncate};
+use health_core::integration::{Summary, lock, truncate};
 use tokio::sync::Notify;
 
 use super::chain::{Action, AuditKey};
@@ -73,7 +73,13 @@ impl Admin {
         self.wake_reconciler.notify_one();
     }
 
-    pub(crate) fn enqueue(&self, me: &MemberId, unix_ms: u64, texts: [String; 3]) {
+    pub(crate) fn enqueue(
+        &self,
+        me: &MemberId,
+        unix_ms: u64,
+        texts: [String; 3],
+        summary: &Summary,
+    ) {
         let [who, what, result] = texts.map(|text| truncate(&text, MAX_TEXT).to_owned());
         let mut actions = self.actions();
         actions.ids += 1;
@@ -85,6 +91,7 @@ impl Admin {
             who,
             what,
             result,
+            summary: summary.map(|text| truncate(text, MAX_TEXT).to_owned()),
         };
         actions.recent.push_front(action.clone());
         actions.recent.truncate(RECENT);

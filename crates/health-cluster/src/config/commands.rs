@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::TryFutureExt;
 use health_core::extension::{Command, CommandError, Field, Metric, Role, Row};
+use health_core::integration::Summary;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -49,9 +50,20 @@ pub(crate) fn all(shared: &Arc<Shared>) -> Vec<Command> {
         command(shared, "config-get", Role::Viewer, get),
         command(shared, "config-history", Role::Viewer, history),
         command(shared, "config-verdict", Role::Viewer, verdict),
-        command(shared, "config-set", Role::Admin, set),
-        command(shared, "config-rollback", Role::Admin, rollback),
+        command(shared, "config-set", Role::Admin, set).summarized_by(summarize_set),
+        command(shared, "config-rollback", Role::Admin, rollback).summarized_by(summarize_rollback),
     ]
+}
+
+fn summarize_set(Name { name }: Name) -> Summary {
+    Summary::new("config-set", format!("document {name}"))
+}
+
+fn summarize_rollback(NameAndVersion { name, version }: NameAndVersion) -> Summary {
+    Summary::new(
+        "config-rollback",
+        format!("document {name}, to version {version}"),
+    )
 }
 
 fn command<A: DeserializeOwned + 'static, F>(

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::document::{Decision, Document, Evidence};
-use super::records::DocumentRecords;
+use super::records::{AuditEntry, DocumentRecords};
 use crate::membership::member_list::Source;
 use crate::shared::Shared;
 use crate::store::StoreError;
@@ -51,12 +51,12 @@ fn announced_revisions(shared: &Shared) -> BTreeMap<String, BTreeSet<u64>> {
     revisions
 }
 
-/// The state for one document.
 /// Whether this member leads at this moment, and has read all heartbeats from the store.
 fn may_decide(shared: &Shared, source: Option<Source>) -> bool {
     shared.leadership.epoch().is_some() && source == Some(Source::Store)
 }
 
+/// The state for one document.
 #[derive(Default)]
 struct Coordinator {
     /// The epoch and the announced revisions that the cache is known to cover.
@@ -69,7 +69,7 @@ struct Coordinator {
     has_lost_store: bool,
     recovers_until: Option<Duration>,
     /// The revision of a write whose response was lost, and its entry for the audit log.
-    unconfirmed: Option<(u64, String)>,
+    unconfirmed: Option<(u64, AuditEntry)>,
 }
 
 impl Coordinator {
@@ -104,22 +104,22 @@ impl Coordinator {
         let (version, mut document) = records.read().await?;
         self.epoch = epoch;
         self.revisions = revisions;
-        if let Some((revision, result)) = self.unconfirmed.take()
+        if let Some((revision, entry)) = self.unconfirmed.take()
             && revision == document.revision
         {
-            records.audit(&result);
+            records.audit(entry);
         }
         if self.active.0 != document.active.version {
             self.active = (document.active.version, shared.clock.now());
         }
         if may_decide(shared, source)
-            && let Some(result) = self.decide(records, &mut document).await?
+            && let Some(entry) = self.decide(records, &mut document).await?
         {
             if let Err(error) = records.write(version.as_ref(), &mut document).await {
-                self.unconfirmed = Some((document.revision, result));
+                self.unconfirmed = Some((document.revision, entry));
                 return Err(error);
             }
-            records.audit(&result);
+            records.audit(entry);
         }
         Ok(())
     }
@@ -140,7 +140,7 @@ impl Coordinator {
         &mut self,
         records: DocumentRecords<'_>,
         document: &mut Document,
-    ) -> Result<Option<String>, StoreError> {
+    ) -> Result<Option<AuditEntry>, StoreError> {
         let shared = records.shared;
         let now = records.shared.clock.now();
         if self.vote.as_ref().map(|(id, _)| id) != document.pending_id() {
@@ -160,7 +160,8 @@ impl Coordinator {
             is_recovering: self.recovers_until.is_some_and(|until| now < until),
         };
         let version = document.active.version;
-        Ok(Some(match document.decide(evidence) {
+        let mut refusal = None;
+        let outcome = match document.decide(evidence) {
             None => return Ok(None),
             Some(Decision::Activate) => {
                 document.activate(evidence);
@@ -169,6 +170,12 @@ impl Coordinator {
             }
             Some(Decision::Abort(reason)) => {
                 document.abort(reason.clone());
+                format!("aborted: {reason}")
+            }
+            Some(Decision::Refuse { member, message }) => {
+                let reason = format!("refused by the member `{member}`");
+                document.abort(format!("{reason}: {message}"));
+                refusal = Some(message);
                 format!("aborted: {reason}")
             }
             Some(Decision::Pass) => {
@@ -189,6 +196,7 @@ impl Coordinator {
                 }
                 document.active.note.clone()
             }
-        }))
+        };
+        Ok(Some(AuditEntry { outcome, refusal }))
     }
 }

@@ -107,6 +107,11 @@ pub(super) struct Evidence<'a> {
 pub(super) enum Decision {
     Activate,
     Abort(String),
+    /// Aborts because of a member's validator, whose `message` may quote the document.
+    Refuse {
+        member: String,
+        message: String,
+    },
     Pass,
     RollBack(String),
 }
@@ -293,9 +298,11 @@ impl Proposal {
             let vote = config.and_then(|config| config.vote.as_ref());
             let vote = vote.filter(|vote| vote.proposal == self.id);
             match vote.map(|vote| &vote.refusal) {
-                Some(Some(reason)) => {
-                    let reason = format!("refused by the member `{}`: {reason}", member.id);
-                    return Some(Decision::Abort(reason));
+                Some(Some(message)) => {
+                    return Some(Decision::Refuse {
+                        member: member.id.clone(),
+                        message: message.clone(),
+                    });
                 }
                 Some(None) => is_accepted = true,
                 None if is_excused || member.status == CheckStatus::Stopping => {}
@@ -319,7 +326,7 @@ impl Proposal {
 
 #[cfg(test)]
 mod tests {
-    use super::Decision::{Abort, Activate, Pass, RollBack};
+    use super::Decision::{Abort, Activate, Pass, Refuse, RollBack};
     use super::*;
     use crate::config::bake::tests::users;
 
@@ -351,7 +358,12 @@ mod tests {
     fn a_change_needs_every_live_member_and_a_rollback_only_no_refusal() {
         let yes = || Some(Activate);
         let abort = |reason: &str| Some(Abort(reason.into()));
-        let refused = || abort("refused by the member `b`: too low");
+        let refused = || {
+            Some(Refuse {
+                member: "b".into(),
+                message: "too low".into(),
+            })
+        };
         for (text, is_vote_over, change, rollback) in [
             ("a:yes b:yes", false, yes(), yes()),
             ("a b:no", false, refused(), refused()),
@@ -481,7 +493,10 @@ mod tests {
                     users: &users,
                     ..EVIDENCE
                 }),
-                Some(Abort("refused by the member `b`: too low".into()))
+                Some(Refuse {
+                    member: "b".into(),
+                    message: "too low".into()
+                })
             );
         }
     }

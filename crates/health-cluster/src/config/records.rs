@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use health_core::integration::Summary;
+
 use super::document::{Document, DocumentVersion};
 use crate::membership::member::ConfigState;
 use crate::membership::member_list::Process;
@@ -12,6 +14,14 @@ use crate::store::{StoreError, Version, keys};
 
 /// How many former versions are kept. They share this many keys, so none is ever deleted.
 pub(super) const HISTORY: u64 = 16;
+
+/// What has happened to a document, for the audit log.
+pub(super) struct AuditEntry {
+    /// The part that the page shows.
+    pub(super) outcome: String,
+    /// A validator's message, which may quote the document.
+    pub(super) refusal: Option<String>,
+}
 
 /// One document, as this member accesses it.
 #[derive(Clone, Copy)]
@@ -59,10 +69,14 @@ impl DocumentRecords<'_> {
         // The lost record may have aborted the proposal.
         restored.abort("the store lost the change; check the history".to_owned());
         let version = self.write(version.as_ref(), &mut restored).await?;
-        self.audit(&format!(
+        let outcome = format!(
             "restored version {}, which the store had lost",
             restored.active.version
-        ));
+        );
+        self.audit(AuditEntry {
+            outcome,
+            refusal: None,
+        });
         Ok((Some(version), restored))
     }
 
@@ -102,9 +116,16 @@ impl DocumentRecords<'_> {
         Ok(found.filter(|found| found.version == version))
     }
 
-    pub(super) fn audit(self, result: &str) {
+    pub(super) fn audit(self, AuditEntry { outcome, refusal }: AuditEntry) {
         let what = format!("config {}", self.name);
-        self.shared.audit(&self.shared.me.name, &what, result);
+        let summary =
+            Summary::new("config", format!("document {}", self.name)).with_outcome(&outcome);
+        let result = match refusal {
+            Some(refusal) => format!("{outcome}: {refusal}"),
+            None => outcome,
+        };
+        self.shared
+            .audit(&self.shared.me.name, &what, &result, &summary);
     }
 
     fn cache(self, document: &Document) {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+#[cfg(feature = "admin")]
+use health_core::integration::Summary;
 use health_core::model::{KeptReady, ReadinessOverride};
 use health_core::{Probe, Reporter};
 
@@ -135,10 +137,12 @@ impl Callbacks for Candidate<'_> {
             #[cfg(feature = "admin")]
             {
                 let result = format!("became the leader in epoch {epoch}");
+                let summary =
+                    Summary::of_member("leader-change", &shared.me.name).with_outcome(&result);
                 let texts = [shared.me.name.clone(), "leader-change".to_owned(), result];
                 shared
                     .admin
-                    .enqueue(&shared.me, shared.clock.unix_ms(), texts);
+                    .enqueue(&shared.me, shared.clock.unix_ms(), texts, &summary);
             }
         }
         self.check.report();

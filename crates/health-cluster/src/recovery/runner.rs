@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::extension::{CriticalFailure, Guard, Symptom};
-use health_core::integration::{catch_panic, error_chain, lock};
+use health_core::integration::{Summary, catch_panic, error_chain, lock};
 use health_core::{Error, Impact, Status};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
@@ -241,7 +241,9 @@ impl Runner {
 
     fn record(&self, symptom: &Symptom, result: &str) {
         let what = format!("recovery: {symptom}");
-        self.shared.audit(&self.shared.me.name, &what, result);
+        let summary = Summary::new("recovery", symptom.to_string()).with_outcome(result);
+        self.shared
+            .audit(&self.shared.me.name, &what, result, &summary);
         self.show(|state| {
             state.latest = format!("{symptom}: {result}");
             state.latest_at = Some(clock::wall());

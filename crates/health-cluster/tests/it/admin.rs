@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use health_cluster::{MemoryStore, Record, Records, Store, StoreError, Version, keys};
-use health_core::integration::{audit_log, extension_command};
+use health_core::integration::{Summary, audit_log, extension_command};
 use health_core::{Health, Probe};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -289,7 +289,7 @@ async fn commands_keep_the_fields_of_a_later_release() {
 async fn concurrent_entries_are_stored_once_and_old_ones_expire() {
     let (nodes, store) = cluster(3).await;
     for node in nodes.iter().cycle().take(1200) {
-        audit_log(node).record("ann", "flush", "done");
+        audit_log(node).record("ann", "flush", "done", &Summary::default());
     }
     sleep(LEASE * 10).await;
     let result = run(&nodes[0], "audit-verify", json!({})).await.unwrap();
@@ -304,7 +304,8 @@ async fn concurrent_entries_are_stored_once_and_old_ones_expire() {
 #[tokio::test(start_paused = true)]
 async fn the_page_shows_the_actions_of_other_members() {
     let (nodes, _) = cluster(2).await;
-    audit_log(&nodes[0]).record("ann", "flush cache=1", "done");
+    let summary = Summary::new("flush", "cache 1").with_outcome("done");
+    audit_log(&nodes[0]).record("ann", "flush cache=1", "done", &summary);
     sleep(LEASE * 2).await;
     let rows = crate::table(&nodes[1], "Recent actions");
     assert_eq!([&rows[0].name, &rows[1].name], ["flush", "leader-change"]);

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use thiserror::Error;
 
+use super::audit::Summary;
 use crate::isolation::catch_panic;
 use crate::model::status::wire_names;
 
@@ -40,9 +41,11 @@ impl CommandError {
 }
 
 type Execution = Pin<Box<dyn Future<Output = Result<Value, CommandError>> + Send>>;
+type Summarize = dyn Fn(&Value) -> Option<Summary> + Send + Sync;
 
 /// A command that the admin service of `health-http` offers. The service authenticates the operator, checks the role,
-/// and writes the audit log.
+/// and writes the audit log. In a cluster, the page shows the command's name and, unless the command requires
+/// [`Role::Admin`], its error.
 ///
 /// # Examples
 ///
@@ -63,6 +66,7 @@ pub struct Command {
     role: Role,
     handler: Arc<dyn Fn(String, Value) -> Execution + Send + Sync>,
     is_urgent: Arc<dyn Fn(&Value) -> bool + Send + Sync>,
+    summarize: Arc<Summarize>,
 }
 
 impl Command {
@@ -91,6 +95,7 @@ impl Command {
             role,
             handler,
             is_urgent: Arc::new(|_| false),
+            summarize: Arc::new(|_| None),
         }
     }
 
@@ -116,6 +121,24 @@ impl Command {
     #[doc(hidden)]
     pub fn is_urgent(&self, arguments: &Value) -> bool {
         (self.is_urgent)(arguments)
+    }
+
+    /// Sets how the page names the action and its subject. By default it shows the command's name and the member that
+    /// has received the command.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn summarized_by<A: DeserializeOwned>(
+        mut self,
+        summarize: impl Fn(A) -> Summary + Send + Sync + 'static,
+    ) -> Self {
+        self.summarize = Arc::new(move |arguments| A::deserialize(arguments).ok().map(&summarize));
+        self
+    }
+
+    /// The result of [`summarized_by`](Self::summarized_by); `None` if it is not set, or the arguments are invalid.
+    #[doc(hidden)]
+    pub fn summary(&self, arguments: &Value) -> Option<Summary> {
+        (self.summarize)(arguments)
     }
 
     /// Runs the handler without a role check or an audit entry, for example in a unit test. Cancel safe if the handler

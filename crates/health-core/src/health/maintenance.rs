@@ -14,6 +14,7 @@ use tokio::task::spawn_blocking;
 use crate::driver::Shared;
 use crate::engine::node::MaintenanceSource;
 use crate::extension::CommandError;
+use crate::extension::audit::Summary;
 use crate::health::extensions::audit_log;
 use crate::health::{Health, WeakHealth};
 use crate::model::readiness::ReadinessOverride;
@@ -164,7 +165,9 @@ async fn expire(health: WeakHealth, duration: Duration, mut cancelled: oneshot::
         set(health.shared(), MaintenanceSource::Operator, None);
         drop(timer);
         let node_id = &health.report().node_id;
-        audit_log(&health).record(node_id, MaintenanceRequest::COMMAND, "expired");
+        let what = MaintenanceRequest::COMMAND;
+        let summary = Summary::of_member(what, node_id).with_outcome("expired");
+        audit_log(&health).record(node_id, what, "expired", &summary);
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use health_core::Health;
 use health_core::extension::{Command, CommandError, Role};
 use health_core::integration::{
-    MaintenanceRequest, audit_log, extension_command, extension_state, lock,
+    MaintenanceRequest, Summary, audit_log, extension_command, extension_state, lock,
 };
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
@@ -138,7 +138,8 @@ impl AdminService {
             .count(clock::now());
         if let Some(total) = total {
             let outcome = format!("refused ({total} so far): {reason}");
-            audit_log(&self.health).record(who, what, &outcome);
+            let summary = Summary::new(what, format!("the role of {who}")).with_outcome(&outcome);
+            audit_log(&self.health).record(who, what, &outcome, &summary);
         }
         Err((StatusCode::FORBIDDEN, reason))
     }
@@ -171,7 +172,10 @@ async fn run_audited(
 ) -> Result<Value, CommandError> {
     let log = audit_log(health);
     let what = health.redact(&describe(command.name(), &arguments));
-    log.record(who, &what, "requested");
+    let summary = command
+        .summary(&arguments)
+        .unwrap_or_else(|| Summary::of_member(command.name(), &health.report().node_id));
+    log.record(who, &what, "requested", &summary.with_outcome("requested"));
     let recorded = with_timeout(log.flush()).await;
     let result = match &recorded {
         Err(error) if !command.is_urgent(&arguments) => Err(error.clone()),
@@ -181,7 +185,13 @@ async fn run_audited(
         Ok(result) => describe("done", result),
         Err(error) => format!("failed: {error}"),
     };
-    log.record(who, &what, &health.redact(&outcome));
+    let summary = summary.with_outcome(match &result {
+        Ok(_) => "done",
+        // This role changes the configuration, so the error may quote a document.
+        Err(_) if command.role() == Role::Admin => "failed",
+        Err(_) => &outcome,
+    });
+    log.record(who, &what, &health.redact(&outcome), &summary);
     if recorded.is_ok() {
         // After a failure the entry is stored later.
         let _ = with_timeout(log.flush()).await;
