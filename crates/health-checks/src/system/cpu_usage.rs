@@ -24,8 +24,8 @@ const MIN_WINDOW: Duration = Duration::from_secs(1);
 ///
 /// The check divides the CPU time of all threads since its last run by the time that the process was allowed to use.
 /// The limit is the quota of the process's cgroup (version 1 or 2), such as the `limits.cpu: 500m` of a container. Of
-/// several nested cgroups, the lowest quota applies. Without a quota, or if the process has fewer cores than the quota
-/// allows, the limit is the number of its cores.
+/// several nested cgroups, the lowest quota applies; a container usually sees only its own. Without a quota, or if the
+/// process has fewer cores than the quota allows, the limit is the number of cores that its threads may run on.
 ///
 /// Only this process counts, even if it shares the quota with others. To notice that other programs overload the
 /// machine, use [`CpuLoadCheck`](super::CpuLoadCheck), which in turn cannot see a quota.

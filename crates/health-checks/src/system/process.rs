@@ -4,6 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use health_core::integration::to_f64;
+#[cfg(target_os = "linux")]
+use rustix::thread::{CpuSet, Pid, sched_getaffinity};
 
 /// Anonymous memory in bytes, resident or swapped out: heap, stacks, and changed private copies
 /// of files. Mapped files are not part of it, as the kernel drops their pages when it needs room,
@@ -40,14 +42,36 @@ pub(super) fn cpu_time() -> io::Result<Duration> {
 
 /// The number of cores that the process may run on, as its cpuset and its affinity allow.
 pub(super) fn cores() -> io::Result<f64> {
-    // `available_parallelism` would round a quota of 1.5 cores down to 1. It also reads the affinity of the calling
-    // thread, which may be pinned to one core. This reads that of the main thread.
+    // `available_parallelism` would round a quota of 1.5 cores down to 1, and reads only the calling thread's affinity.
     #[cfg(target_os = "linux")]
-    if let Ok(cores) = rustix::thread::sched_getaffinity(Some(rustix::process::getpid())) {
-        return Ok(f64::from(cores.count()));
+    if let cores @ 1.. = cores_of(threads()) {
+        return Ok(f64::from(cores));
     }
     let cores = std::thread::available_parallelism()?;
     Ok(to_f64(cores.get() as u64))
+}
+
+/// The threads of this process; none if `/proc` cannot be read.
+#[cfg(target_os = "linux")]
+fn threads() -> impl Iterator<Item = Pid> {
+    let entries = std::fs::read_dir("/proc/self/task").into_iter().flatten();
+    entries.filter_map(|entry| Pid::from_raw(entry.ok()?.file_name().to_str()?.parse().ok()?))
+}
+
+/// The number of cores that any of `threads` may run on. A service may pin each thread to a different core.
+#[cfg(target_os = "linux")]
+fn cores_of(threads: impl IntoIterator<Item = Pid>) -> u32 {
+    let mut cores = CpuSet::new();
+    for thread in threads {
+        // The thread may have exited.
+        let Ok(affinity) = sched_getaffinity(Some(thread)) else {
+            continue;
+        };
+        for core in (0..CpuSet::MAX_CPU).filter(|&core| affinity.is_set(core)) {
+            cores.set(core);
+        }
+    }
+    cores.count()
 }
 
 /// The number of open descriptors.
@@ -93,6 +117,24 @@ fn read(value: fn(&sysinfo::Process) -> Option<u64>) -> io::Result<u64> {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pinned_thread_does_not_limit_the_others() {
+        use rustix::thread::{gettid, sched_getcpu, sched_setaffinity};
+
+        let unpinned = gettid();
+        let all = cores_of([unpinned]);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                let mut one = CpuSet::new();
+                one.set(sched_getcpu());
+                sched_setaffinity(None, &one).unwrap();
+                assert_eq!(cores_of([gettid()]), 1);
+                assert_eq!(cores_of([gettid(), unpinned]), all);
+                assert_eq!(cores_of(threads()), all);
+            });
+        });
+    }
 
     #[test]
     fn anonymous_and_swapped_memory_count() {
