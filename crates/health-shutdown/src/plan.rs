@@ -5,15 +5,19 @@
 //! # The time for later steps
 //!
 //! All steps share one deadline. A request that never ends must not take the time of the steps that flush and close,
-//! so early phases end before the deadline. Their unit is the *reserve*, a fifth of the deadline. If `Shutdown::run`
+//! so early phases end before the deadline. They leave a *reserve* unused: a fifth of the deadline. If `Shutdown::run`
 //! is called late, the reserve is at most half of the time that is left then.
 //!
 //! | the steps of | leave unused | with a deadline of 25 s, they end by |
 //! |---|---|---|
-//! | `Announce`, `DrainDelay`, `StopIntake` | the reserve, and half as much again for the requests | 17.5 s |
+//! | `Announce`, `DrainDelay` | the reserve, and half as much again for the requests | 17.5 s |
+//! | `StopIntake` | the same, but the requests get at most half of the time before the reserve | 17.5 s, or up to 20 s |
 //! | `DrainInFlight` | the reserve | 20 s |
-//! | `StopServices` | the reserve, but at most a third of what is left | 20 s, or up to 23.3 s after a long drain |
+//! | `StopServices` | the reserve, but at most a third of what is left | 20 s, or 23.3 s |
 //! | later phases | nothing | 25 s |
+//!
+//! The later times apply after a long drain delay or a long drain. The limit is computed when a step starts, so a
+//! further priority of `StopServices` gets two thirds of what the one before has left.
 //!
 //! If no further step is waiting, steps may use the whole deadline. A phase's own deadline only shortens these times.
 //!
@@ -157,7 +161,12 @@ impl TimeLeft {
         }
         match self.phase {
             // The requests in flight need time too.
-            Phase::Announce | Phase::DrainDelay | Phase::StopIntake => self.reserve * 3 / 2,
+            Phase::Announce | Phase::DrainDelay => self.reserve + self.reserve / 2,
+            // After a long drain delay, these steps and the requests share what is left before the reserve.
+            Phase::StopIntake => {
+                let before_reserve = self.overall.saturating_sub(self.reserve);
+                self.reserve + self.reserve.min(before_reserve) / 2
+            }
             Phase::DrainInFlight => self.reserve,
             // After a long drain, the workers share the reserve with the steps that flush their work.
             Phase::StopServices => self.reserve.min(self.overall / 3),
@@ -189,7 +198,7 @@ mod tests {
 
     #[test]
     fn the_limits_of_a_step() {
-        use Phase::{Announce, DrainInFlight, Flush, StopServices};
+        use Phase::{Announce, DrainInFlight, Flush, StopIntake, StopServices};
         let all = Some(u64::MAX);
         #[rustfmt::skip]
         let cases = [
@@ -202,6 +211,9 @@ mod tests {
             (Flush, None, None, 100, None, true, (90, 100, true)),
             (Flush, None, None, 0, None, true, (0, 0, true)),
             (Announce, Some(25_000), None, 25_000, None, true, (17_000, 17_500, true)),
+            (StopIntake, Some(25_000), None, 20_000, None, true, (12_000, 12_500, true)),
+            (StopIntake, None, None, 7_000, None, true, (900, 1_000, true)),
+            (StopIntake, None, None, 5_000, None, true, (0, 0, true)),
             (DrainInFlight, None, all, 20_000, None, false, (19_500, 20_000, true)),
             (DrainInFlight, None, all, 20_000, None, true, (14_500, 15_000, true)),
             (DrainInFlight, Some(25_000), all, 20_000, None, true, (14_500, 15_000, true)),

@@ -19,6 +19,9 @@ pub const EXIT_STEP: u8 = 71;
 /// The exit code of a shutdown that missed its deadline. The command `timeout` uses the same code.
 pub const EXIT_DEADLINE: u8 = 124;
 
+/// The name of the signal that Ctrl-C sends, in a [`Reason::Signal`].
+pub(crate) const SIGINT: &str = "SIGINT";
+
 /// The reason why a shutdown began. If there are several, the first one counts.
 ///
 /// Match on it to tell a deployment from a failure. It is serialized as `{"kind":"signal","detail":"SIGTERM"}`.

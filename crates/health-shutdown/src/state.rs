@@ -8,8 +8,8 @@
 //! 1. `triggered` elects that first call. Readiness may still pass. From now on a worker may return without failing,
 //!    and the panic hook ignores panics.
 //! 2. `progress` holds the reason and the report. When it is set, the watchdog is armed and readiness has failed.
-//! 3. `announced` passes the same fact on to workers and startup tasks. It is a channel, so that they can wait without
-//!    keeping [`Inner`] alive. It closes when the last handle is dropped.
+//! 3. `announced` passes the same fact on to startup tasks, and to workers that stop at the signal. It is a channel,
+//!    so that they can wait without keeping [`Inner`] alive. It closes when the last handle is dropped.
 //!
 //! So the shutdown *has begun* when `progress` is set. No step runs and no worker is told before that, which means
 //! that nothing stops while the node is still ready. The public API calls this state *announced*, after its phase.
@@ -39,12 +39,11 @@ use crate::log::BackgroundLog;
 use crate::output::Output;
 use crate::plan::Plan;
 use crate::progress::{ShutdownProgress, StepId};
-use crate::report::{Cause, Reason, ShutdownReport, StepReport};
+use crate::report::{Cause, Reason, SIGINT, ShutdownReport, StepReport};
 use crate::step::Step;
 #[cfg(all(feature = "systemd", unix))]
 use crate::systemd::SystemdNotifier;
 use crate::triggers::policy::CriticalPolicy;
-use crate::triggers::signals::Signal;
 use crate::watchdog::{self, Watchdog, Watched};
 
 #[derive(Debug)]
@@ -241,7 +240,7 @@ impl Inner {
         // No load balancer sends requests to a node that was never ready.
         let was_never_ready = is_starting && self.health.lifecycle() == Lifecycle::Starting;
         // SIGINT comes from a terminal, or from a platform that sends SIGKILL a few seconds later.
-        if was_never_ready || *reason == Reason::Signal(Signal::Interrupt.name()) {
+        if was_never_ready || *reason == Reason::Signal(SIGINT) {
             Duration::ZERO
         } else {
             self.drain_delay

@@ -19,7 +19,7 @@ use unix::install_handlers;
 #[cfg(windows)]
 use windows::install_handlers;
 
-use crate::report::Reason;
+use crate::report::{Reason, SIGINT};
 use crate::state::Inner;
 use crate::triggers::panics::begin_on_thread;
 use crate::{clock, output, watchdog};
@@ -102,7 +102,7 @@ impl Signal {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Terminate => "SIGTERM",
-            Self::Interrupt => "SIGINT",
+            Self::Interrupt => SIGINT,
             Self::Hangup => "SIGHUP",
             Self::Quit => "SIGQUIT",
         }
