@@ -42,7 +42,7 @@ use std::{io, thread};
 
 use health_core::extension::{Metric, MetricSample};
 use health_core::integration::{WeakHealth, extension_metrics, spawn_thread, to_f64};
-use health_core::model::ReadinessOverride;
+use health_core::model::{Cause, ReadinessOverride};
 use health_core::{CheckState, Health, NodeStatus, Probe, Report, Status};
 use tokio::runtime::Handle;
 
@@ -207,7 +207,7 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
     // The score is 0 before the first result and while the check is disabled, which would raise false alerts.
     let scores = checks
         .iter()
-        .filter(|check| check.is_enabled() && check.runs() > 0)
+        .filter(|check| check.is_enabled() && check.cause() != Cause::Pending)
         .map(|check| ([check.name()], check.score()));
     let failures = checks
         .iter()
@@ -222,11 +222,8 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
             "1 for the current status of the check.",
         )
         .series(["check", "impact", "status"], statuses),
-        Metric::gauge(
-            "health_check_score",
-            "The score of the check: the share of its recent results that were healthy, 0 to 1.",
-        )
-        .series(["check"], scores),
+        Metric::gauge("health_check_score", "The score of the check, 0 to 1.")
+            .series(["check"], scores),
         Metric::gauge(
             "health_check_consecutive_failures",
             "Unhealthy results in a row, up to the latest.",

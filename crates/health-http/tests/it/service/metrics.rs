@@ -94,9 +94,8 @@ async fn a_scrape_has_the_node_and_nine_series_for_each_check() {
 async fn a_check_has_a_score_while_it_is_enabled_and_has_a_result() {
     const SCORE: &str = r#"health_check_score{check="queue"}"#;
     let (health, service) = node();
-    let queue = health
-        .register_reporter(ReporterSpec::new("queue"))
-        .unwrap();
+    let spec = ReporterSpec::new("queue").heartbeat(std::time::Duration::from_secs(60));
+    let queue = health.register_reporter(spec).unwrap();
     health.start().unwrap();
     assert!(!samples(&service).await.contains(SCORE));
 
@@ -104,6 +103,8 @@ async fn a_check_has_a_score_while_it_is_enabled_and_has_a_result() {
     assert!(samples(&service).await.contains(&format!("{SCORE} 0.5\n")));
 
     health.disable("queue").unwrap();
+    assert!(!samples(&service).await.contains(SCORE));
+    health.enable("queue").unwrap();
     assert!(!samples(&service).await.contains(SCORE));
 }
 
