@@ -31,12 +31,10 @@ fn wait_for_readiness(service: &Server, code: u16) {
     });
 }
 
-#[tokio::test]
-async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
-    let mut primary = postgres::start().await;
-    let standby = postgres::start_standby(&primary);
+/// Starts the example as its header says, with these further variables.
+fn start(primary: &Server, variables: &'static [(&str, &str)]) -> Server {
     let url = admin_address(primary.port);
-    let service = Server::start(move |_, port| {
+    Server::start(move |_, port| {
         let mut command = Command::new(binary("everything"));
         command
             .env("DATABASE_URL", &url)
@@ -44,10 +42,32 @@ async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
             .env("HOSTNAME", "a")
             .env("LISTEN", format!("127.0.0.1:{port}"))
             .env("PEER_LISTEN", "127.0.0.1:0")
-            .env("STANDBYS", "1")
+            .envs(variables.iter().copied())
             .env_remove("RUST_LOG");
         command
-    });
+    })
+}
+
+#[tokio::test]
+async fn a_database_without_a_standby_causes_no_error() {
+    let primary = postgres::start().await;
+    let service = start(&primary, &[]);
+    wait_for_readiness(&service, 200);
+    for name in ["postgres", "cleanup", "lag"] {
+        let path = format!("/internal/health/checks/{name}");
+        wait_for(&service, &path, r#""status":"healthy""#);
+    }
+    let log = service.log();
+    assert!(!log.contains("ERROR"), "{log}");
+    assert_eq!(service.end(Signal::INT).code(), Some(0), "{log}");
+    postgres::end(primary);
+}
+
+#[tokio::test]
+async fn all_parts_work_together_through_an_outage_and_a_sigterm() {
+    let mut primary = postgres::start().await;
+    let standby = postgres::start_standby(&primary);
+    let service = start(&primary, &[("STANDBYS", "1")]);
     let metric = |series: &str| wait_for(&service, "/internal/metrics", &format!("\n{series}"));
     let check = |name: &str, status: &str| {
         let path = format!("/internal/health/checks/{name}");
