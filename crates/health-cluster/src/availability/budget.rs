@@ -91,7 +91,7 @@ impl Failure<'_> {
 
     /// Whether `other` still counts as a member of the cluster.
     fn counts(&self, other: &Observed<'_>, source: Source) -> bool {
-        // Only the store can show an unready member that the cluster has shrunk.
+        // Without the store, an unready member cannot tell that the cluster has shrunk.
         let counts_all = !self.is_ready() && source == Source::Peers;
         counts_all || self.sees(other)
     }

@@ -60,7 +60,7 @@ pub(crate) enum IncidentChange {
 }
 
 /// The open incidents.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Incidents {
     /// How long an incident lasts before it is logged, so that the line names all affected members.
     log_delay: Duration,
@@ -82,7 +82,8 @@ impl Incidents {
         Self {
             log_delay,
             takeover_window,
-            ..Self::default()
+            open: BTreeMap::new(),
+            faults: Vec::new(),
         }
     }
 

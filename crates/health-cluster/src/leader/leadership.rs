@@ -7,12 +7,12 @@
 //! A term is [`Leading`](TermState::Leading) once the election has published it. A [`Stop`] request begins its
 //! handover, and makes it [`Stopping`](TermState::Stopping): the member still renews the lease, but no new work starts.
 //! The term is [`Over`](TermState::Over) when the election publishes another term or none, or when this member's clock
-//! reaches [`Term::until`]. A term that expires skips the handover.
+//! reaches [`Term::until`]. A term that expires or loses its quorum skips the handover.
 //!
 //! # Whether this member leads
 //!
-//! [`Leadership::epoch`] is the one definition: the published term has not expired by the clock. The other methods
-//! build on it, except for `watch`.
+//! Outside the election, [`Leadership::epoch`] is the one definition: the published term has not expired by the clock.
+//! The other methods build on it, except for `watch`.
 //!
 //! | method | use it to | `Leading` | `Stopping` | `Over` |
 //! |---|---|---|---|---|
@@ -21,6 +21,8 @@
 //! | [`begin_work`](Leadership::begin_work) | start work that a handover waits for | a guard | an error | an error |
 //! | [`ended`](Leadership::ended), [`during`](Leadership::during) | cancel work | pending | pending | completes |
 //! | [`next_term`](Leadership::next_term) | wait for an election | the epoch | the epoch | waits for a valid term |
+//!
+//! Jobs call `term_state` through their `Context`, which first turns a shutdown of the node into a request to stop.
 //!
 //! [`watch`](Leadership::watch) is the channel for users. It does not read the clock, so it keeps an expired epoch
 //! until the next step of the election.
@@ -33,7 +35,8 @@
 //!   not affect later terms. `Retire` and `Leave` apply to every term.
 //! - The request that begins a handover decides its [`StopCause`].
 //! - `begin_work` takes its guard before it reads the state. So new work either sees the request to stop, or delays
-//!   [`work_stopped`](Leadership::work_stopped), for which the election waits before it releases the lease.
+//!   [`work_stopped`](Leadership::work_stopped), for which the election waits before it releases the lease. After a
+//!   term without a handover, it waits for at most one lease.
 
 use std::future::poll_fn;
 use std::pin::pin;

@@ -10,7 +10,7 @@ const MAX_CHANGES: usize = 5;
 /// While there is a problem, a member audits one of its terms in this time.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(600);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Stability {
     window: Duration,
     /// The highest epoch that was seen.
@@ -25,7 +25,9 @@ impl Stability {
     pub(crate) fn new(lease: Duration) -> Self {
         Self {
             window: lease * WINDOW_LEASES,
-            ..Self::default()
+            epoch: 0,
+            changes: VecDeque::new(),
+            audited: None,
         }
     }
 

@@ -10,22 +10,23 @@
 //! | source | a process is heard if | its silence grows if | its absence grows too |
 //! |---|---|---|---|
 //! | the store | its record has changed | its record is unchanged | yes |
-//! | the leader's summary | the leader does not list it as silent | the leader lists it as silent | yes |
+//! | the leader's summary | the leader does not list it as silent | the leader lists it as silent, and no heartbeat is recent | yes |
 //! | peers | it responds, or sends a query | its queries fail while the store is down and another peer responds | no |
 //!
 //! # States
 //!
 //! | a process is | if | effect |
 //! |---|---|---|
-//! | confirmed | its record was seen to appear or change, or it has sent a heartbeat | it may be shown as ready |
+//! | confirmed | this member or the leader saw its record appear or change, or it has sent a heartbeat | it may be shown as ready |
 //! | fresh | it was heard within the last 2 intervals | this member may rely on it to become unready |
 //! | silent | its silence exceeds 5 intervals | it is shown as unknown and unready |
 //! | replaced | it was not heard since another process of its name appeared | budgets, restarts and jobs ignore it |
 //! | gone | its absence exceeds 10 minutes | it is no longer shown, and the leader deletes its record |
 //!
 //! An absence of more than 5 intervals is enough to be gone if the process was stopping, or if its name is in use by
-//! this member or by a process that is not silent. The states overlap: a process that is gone is also silent. A record
-//! in the first read of the store is neither fresh nor silent at first, because a dead process may have left it behind.
+//! this member or by a process that is not silent. The states overlap: a process that is gone is also silent. A new
+//! record from the store is neither fresh nor silent at first. Those of the first read are not confirmed either,
+//! because a dead process may have left them behind.
 //!
 //! # Invariants
 //!
@@ -34,9 +35,9 @@
 //!   counts as at most two of this member's intervals. So a member that is cut off soon has no fresh peers, but does
 //!   not conclude that they are silent.
 //! - Absence does not grow while the store is down, because the successor of a process could not be seen.
-//! - The heartbeat with the higher beat wins, whichever way it arrives.
-//! - The summary has more authority once the last new heartbeat from the store or a peer is 5 intervals old. If it
-//!   lists the process as silent, the process is silent at once. Otherwise its state wins even with a lower beat.
+//! - While a heartbeat is *recent*, which means that it came from the store or a peer within 5 intervals, only a higher
+//!   beat replaces it. After that the summary decides: if it lists the process as silent, the process is silent at
+//!   once, and otherwise its state wins even with a lower beat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
@@ -53,13 +54,13 @@ const FRESH_INTERVALS: u32 = 2;
 const SILENT_INTERVALS: u32 = 5;
 /// While the store works, a member has queried its whole sample within this many intervals.
 const PROBED_INTERVALS: u32 = 70;
-/// A member is gone after this much silence.
+/// A member is gone after this much absence.
 const GONE_AFTER: Duration = Duration::from_secs(10 * 60);
 /// How many responsive peers a member queries in each interval while the store is down.
 const SAMPLE: usize = 12;
 
 /// The other members. All times are by the clock of this member.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct MemberList {
     me: MemberId,
     interval: Duration,
@@ -298,7 +299,10 @@ impl MemberList {
         Self {
             me,
             interval,
-            ..Self::default()
+            updated: Duration::ZERO,
+            listed_at: None,
+            others: BTreeMap::new(),
+            expected: BTreeSet::new(),
         }
     }
 
@@ -647,7 +651,7 @@ impl MemberList {
             .map(|(_, entry)| entry)
     }
 
-    /// Whether the member has stopped, was restarted, or has been silent for long.
+    /// Whether the member has stopped, was restarted, or has been absent for long.
     fn is_gone(&self, id: &MemberId, entry: &Entry) -> bool {
         if entry.absence <= entry.interval() * SILENT_INTERVALS {
             return false;

@@ -2,9 +2,10 @@
 //!
 //! 1. the latest result;
 //! 2. the status after the thresholds, which changes only when enough results in a row agree;
-//! 3. how it [counts](Entry::counts) for the node: with that status while the result is valid, otherwise as unknown.
+//! 3. how it [counts](Entry::counts) for the node: with that status while the result is valid, and usually as unknown
+//!    otherwise. A missed heartbeat counts as unhealthy, and a check in its grace period does not count.
 //!
-//! [`Validity`] decides between those two cases. The [`CheckState`] only shows these parts to readers.
+//! [`Validity`] decides between those cases. The [`CheckState`] only shows these parts to readers.
 //!
 //! # While a check starts
 //!
@@ -23,9 +24,9 @@
 //! | other critical check with a probe | its first result, even an unhealthy one | depends only on the lifecycle |
 //! | any other check | never awaited | depends only on the lifecycle |
 //!
-//! A pending check counts as unknown, except during a grace period, when it does not count at all. Every check is in
-//! its grace period until `Health::start` is called. A check that is added or enabled on a running node gets one too,
-//! unless it is awaited or replaces a failing check. So adding a check does not degrade the node before its first run.
+//! A pending check counts as unknown, except during a grace period, when it does not count at all. Every pending
+//! check is in its grace period until `Health::start` is called. A check that is added or enabled on a running node
+//! gets one too, unless it is awaited or replaces a failing check.
 //!
 //! The lifecycle changes from `Starting` to `Running` as soon as `Health::start` was called and no check is awaited.
 //! The startup probe fails until then. The lifecycle never goes back: a check that is awaited later fails the probes

@@ -207,7 +207,7 @@ pub(super) fn inputs<'a>(
 ) -> Vec<Input<'a>> {
     let mut inputs = Vec::with_capacity(checks.len());
     for (check, impact) in members(checks, scope) {
-        let (status, score) = match check.counts() {
+        let (status, rating) = match check.counts() {
             Counts::NotAtAll => continue,
             _ if excluded.contains(check.name()) => (Some(Status::Healthy), 1.0),
             Counts::AsUnknown => (None, 0.0),
@@ -217,7 +217,7 @@ pub(super) fn inputs<'a>(
             name: check.name(),
             impact,
             status,
-            score,
+            score: rating,
             is_stale: status.is_none() && check.has_result(),
         });
     }

@@ -3,7 +3,9 @@
 //! # From a measured lag to an estimate
 //!
 //! [`Leader::measure`] returns the age of the oldest entry that the follower is not known to have applied. The age is
-//! exact if the leader's history reaches back to that entry, and otherwise a lower bound. It can mislead in two ways:
+//! exact if the leader's history reaches back to that entry, and otherwise a lower bound, which the lag that the server
+//! reports may raise. It is also a lower bound while the follower is copying or its position is unproven. The age can
+//! mislead in two ways:
 //!
 //! - Some followers report their position only once per [report interval](Sample::report_interval()). Between two
 //!   reports the age grows, although the follower keeps applying. So the lag at the last [`Report`] is used instead,
