@@ -53,7 +53,7 @@ async fn configured_policy_lines(name: &str, options: Value) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn a_wrong_name_in_the_configuration_is_logged_once() {
     for (options, problem) in [
-        (json!({"only": ["memroy"]}), "`memroy` in `only`"),
+        (json!({"only": ["memory-use"]}), "`memory-use` in `only`"),
         (json!({"except": ["bd"]}), "`bd` in `except`"),
     ] {
         let lines = configured_policy_lines("memory", options).await;
@@ -64,7 +64,7 @@ async fn a_wrong_name_in_the_configuration_is_logged_once() {
 #[tokio::test(start_paused = true)]
 async fn a_wrong_name_that_the_configuration_overrides_is_not_logged() {
     for options in [json!({"only": ["memory"]}), json!({"enabled": false})] {
-        let lines = configured_policy_lines("memroy", options).await;
+        let lines = configured_policy_lines("memory-use", options).await;
         assert!(lines.is_empty(), "{lines:#?}");
     }
 }

@@ -237,9 +237,9 @@ pub(crate) fn assert_one_line(lines: &[String], facts: &[&str]) {
 async fn a_wrong_name_in_the_policy_is_logged_once_with_the_critical_checks() {
     #[rustfmt::skip]
     let cases = [
-        (policy().only(["memroy"]), "ERROR", "`memroy` in `only`, but no such check"),
-        (policy().only(["db", "memroy"]), "ERROR", "`memroy` in `only`, but no such check"),
-        (policy().only(["memroy"]).dry_run(), "ERROR", "`memroy` in `only`, but no such check"),
+        (policy().only(["memory-use"]), "ERROR", "`memory-use` in `only`, but no such check"),
+        (policy().only(["db", "memory-use"]), "ERROR", "`memory-use` in `only`, but no such check"),
+        (policy().only(["memory-use"]).dry_run(), "ERROR", "`memory-use` in `only`, but no such check"),
         (policy().only(["cache"]), "ERROR", "`cache` in `only`, but that check is not critical"),
         (policy().only(["config"]), "ERROR", "`config` in `only`, but that check never causes a restart"),
         (policy().except(["bd"]), "ERROR", "`bd` in `except`, but no such check"),
