@@ -6,10 +6,12 @@ use std::time::Instant;
 use async_trait::async_trait;
 use health_checks::server::{ErrorKind, Pool};
 
+#[cfg(feature = "cluster")]
+use super::version;
+use super::version::SharedPool;
 use super::version::sqlx::Row as _;
 use super::version::sqlx::error::DatabaseError;
 use super::version::sqlx::postgres::{PgPool, PgRow, Postgres};
-use super::version::{self, SharedPool};
 use crate::connection::{
     ConnectionSource, Executor, Response, ResultSet, Target, TextRow, classify_sqlstate,
 };
