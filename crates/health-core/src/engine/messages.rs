@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::model::aggregation::{Aggregation, Input};
+use crate::model::aggregation::{Aggregation, Input, mean_score};
 use crate::model::status::{Impact, Status};
 
 use super::entry::Entry;
@@ -47,6 +47,10 @@ pub(super) fn checks(aggregation: Aggregation, inputs: &[Input<'_>]) -> Arc<str>
     let noun = if total == 1 { "check" } else { "checks" };
     match (aggregation, failing.len(), total) {
         (_, _, 0) => "no checks".into(),
+        (Aggregation::Score { healthy, .. }, 0, _) if mean_score(inputs) < healthy => {
+            format!("no check is failing, but the score is below {healthy} after earlier failures")
+                .into()
+        }
         (Aggregation::Quorum(needed), ..) if total < needed as usize => {
             format!("{total} {noun}; at least {needed} are required").into()
         }
@@ -70,6 +74,17 @@ pub(super) fn starting(is_started: bool, checks: &[Entry]) -> Arc<str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_low_score_is_explained_once_all_checks_have_recovered() {
+        let fine = Input::new(Impact::Critical, Some(Status::Healthy));
+        let recovered = Input { score: 0.5, ..fine };
+        assert_eq!(&*checks(Aggregation::score(), &[fine]), "1 check healthy");
+        assert_eq!(
+            &*checks(Aggregation::score(), &[fine, recovered]),
+            "no check is failing, but the score is below 0.95 after earlier failures"
+        );
+    }
 
     #[test]
     fn the_worst_checks_are_named_first() {
