@@ -54,10 +54,11 @@ pub(super) async fn run(
             leadership.during(epoch, schedule.count_loss()).await?;
             return Err(halt);
         }
-        drop(turn);
         if leadership.during(epoch, schedule.member_fails()).await? {
             leadership.during(epoch, schedule.count_loss()).await?;
         }
+        // The turn lasts until here, so that a late failure of the member does not interrupt the next job's round.
+        drop(turn);
     }
 }
 

@@ -159,7 +159,8 @@ async fn interrupt_each_round(world: Arc<World>, seed: u64) {
 
 #[test]
 fn a_guilty_job_harms_at_most_five_members_in_an_hour_and_a_good_job_keeps_succeeding() {
-    for seed in seeds(12).take(MAX_SEEDS) {
+    // With seed 34, the member fails after the guilty round has ended, when the good round is next in turn.
+    for seed in seeds(12).take(MAX_SEEDS).chain([34]) {
         World::run(seed, |world| harm_for_an_hour(world, seed));
     }
 }
