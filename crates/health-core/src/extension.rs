@@ -39,6 +39,7 @@ pub(crate) mod recovery;
 pub(crate) mod registry;
 mod row;
 pub(crate) mod section;
+pub(crate) mod summary;
 
 pub use command::{Command, CommandError, Role};
 pub use guard::{CriticalFailure, Guard, Veto};

@@ -24,10 +24,11 @@ use crate::verdict::Verdict;
 
 pub use crate::driver::stall::{runtime_stall, watch_runtime};
 pub use crate::error::debug_as_sentence;
-pub use crate::extension::audit::{AuditLog, Summary};
+pub use crate::extension::audit::AuditLog;
 pub use crate::extension::recovery::RequestStats;
 pub use crate::extension::registry::ExtensionState;
 pub use crate::extension::section::{MAX_POINTS, MAX_ROWS};
+pub use crate::extension::summary::Summary;
 pub use crate::health::WeakHealth;
 pub use crate::health::extensions::{
     audit_log, extension_command, extension_drains, extension_guards, extension_json,

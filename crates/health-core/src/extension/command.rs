@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use thiserror::Error;
 
-use super::audit::Summary;
+use super::summary::Summary;
 use crate::isolation::catch_panic;
 use crate::model::status::wire_names;
 

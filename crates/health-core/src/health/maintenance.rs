@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 use crate::driver::Shared;
 use crate::engine::node::MaintenanceSource;
 use crate::extension::CommandError;
-use crate::extension::audit::Summary;
+use crate::extension::summary::Summary;
 use crate::health::extensions::audit_log;
 use crate::health::{Health, WeakHealth};
 use crate::model::readiness::ReadinessOverride;
