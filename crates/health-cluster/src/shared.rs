@@ -294,14 +294,19 @@ impl Shared {
         expect(unused_variables, reason = "only `admin` shows the summary")
     )]
     pub(crate) fn audit(&self, who: &str, what: &str, result: &str, summary: &Summary) {
-        let [who, what, result] = [who, what, result].map(|text| self.context.redaction.line(text));
+        let redaction = &self.context.redaction;
+        let who = redaction.line(who);
+        let what = redaction.line(what);
+        let result = redaction.line(result);
         tracing::info!(target: "health::audit", who, what, result, "audit");
         #[cfg(feature = "admin")]
         self.admin.enqueue(
             &self.me,
             self.clock.unix_ms(),
-            [who, what, result],
-            &summary.map(|text| self.context.redaction.line(text)),
+            &who,
+            &what,
+            &result,
+            &summary.map(|text| redaction.line(text)),
         );
     }
 

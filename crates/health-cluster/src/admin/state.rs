@@ -77,10 +77,11 @@ impl Admin {
         &self,
         me: &MemberId,
         unix_ms: u64,
-        texts: [String; 3],
+        who: &str,
+        what: &str,
+        result: &str,
         summary: &Summary,
     ) {
-        let [who, what, result] = texts.map(|text| truncate(&text, MAX_TEXT).to_owned());
         let mut actions = self.actions();
         actions.ids += 1;
         let action = Action {
@@ -88,9 +89,9 @@ impl Admin {
             id: format!("{}-{}", me.incarnation, actions.ids),
             unix_ms,
             member: me.name.clone(),
-            who,
-            what,
-            result,
+            who: truncate(who, MAX_TEXT).to_owned(),
+            what: truncate(what, MAX_TEXT).to_owned(),
+            result: truncate(result, MAX_TEXT).to_owned(),
             summary: summary.map(|text| truncate(text, MAX_TEXT).to_owned()),
         };
         actions.recent.push_front(action.clone());

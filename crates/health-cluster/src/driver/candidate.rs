@@ -139,10 +139,14 @@ impl Callbacks for Candidate<'_> {
                 let result = format!("became the leader in epoch {epoch}");
                 let summary =
                     Summary::of_member("leader-change", &shared.me.name).with_outcome(&result);
-                let texts = [shared.me.name.clone(), "leader-change".to_owned(), result];
-                shared
-                    .admin
-                    .enqueue(&shared.me, shared.clock.unix_ms(), texts, &summary);
+                shared.admin.enqueue(
+                    &shared.me,
+                    shared.clock.unix_ms(),
+                    &shared.me.name,
+                    "leader-change",
+                    &result,
+                    &summary,
+                );
             }
         }
         self.check.report();
