@@ -1,6 +1,6 @@
 //! Server-sent events and a WebSocket that end cleanly in a shutdown.
 //!
-//! - `/news` is mostly silent. It needs no code: `with_health` ends it.
+//! - `/news` is mostly silent. It needs no code: `with_health` ends the silent event stream of a `GET`.
 //! - `/ticks` never falls silent, so it ends itself when intake stops.
 //! - `/echo` is a WebSocket. It sends a close frame, and the shutdown waits for that.
 #![expect(clippy::print_stdout, reason = "prints its address")]

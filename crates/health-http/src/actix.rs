@@ -22,7 +22,7 @@ use crate::startup;
 /// Until the startup tasks of `health-shutdown` have succeeded, the application's routes respond with 503 and
 /// `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if the application serves them.
 ///
-/// During a shutdown, the middleware closes connections and ends silent event streams, as
+/// During a shutdown, the middleware closes connections and ends the silent event streams of `GET` requests, as
 /// [`DrainLayer`](crate::DrainLayer) does. `Shutdown::serve_actix` of `health-shutdown` waits for the requests that
 /// pass through it.
 ///

@@ -1,6 +1,7 @@
 //! The tower layer that refuses requests while a node starts, and releases connections while it shuts down.
 
 use std::pin::Pin;
+use std::sync::Once;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -29,8 +30,9 @@ const MAX_SILENCE: Duration = Duration::from_secs(2);
 /// - While the node is stopping, each HTTP/1 response has `Connection: close`. Clients then open new connections,
 ///   which the load balancer sends elsewhere. Without it a client may send a request on a connection that the server
 ///   is closing, and lose it. HTTP/2 uses `GOAWAY` instead. Upgrades and `CONNECT` tunnels are not affected.
-/// - Once [intake has stopped](Health::streams_closed), a response of type `text/event-stream` ends when it has sent
-///   no event for 2 s, and its client reconnects elsewhere. Keep-alive comments are not events. A busy stream may finish.
+/// - Once [intake has stopped](Health::streams_closed), the response to a `GET` of type `text/event-stream` ends when
+///   it has sent no event for 2 s, and an `EventSource` reconnects elsewhere. Keep-alive comments are not events. A busy
+///   stream may finish, and so may the response to any other method, because its client would not reconnect.
 ///
 /// # Examples
 ///
@@ -90,9 +92,9 @@ where
 
     fn call(&mut self, request: Request<R>) -> Self::Future {
         let is_http1 = request.version() < Version::HTTP_2;
-        let is_connect = request.method() == Method::CONNECT;
+        let method = request.method().clone();
         let health = self.layer.health.clone();
-        let is_safe = request.method().is_safe();
+        let is_safe = method.is_safe();
         let path = request.uri().path();
         if !startup::admits(&health, self.layer.endpoints.as_ref(), is_safe, path) {
             return Box::pin(async { Ok(startup::unavailable()) });
@@ -103,13 +105,14 @@ where
             // Checked after the response, because the node may have begun to stop meanwhile.
             if is_http1
                 && health.lifecycle() >= Lifecycle::Stopping
-                && !is_upgrade(is_connect, &response)
+                && !is_upgrade(&method, &response)
             {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(CONNECTION, close);
             }
             let content_type = response.headers().get(CONTENT_TYPE);
-            let timer = content_type.and_then(|value| SilenceTimer::new(health, value.as_bytes()));
+            let timer = content_type
+                .and_then(|value| SilenceTimer::new(health, method.as_str(), value.as_bytes()));
             Ok(response.map(|body| match timer {
                 Some(timer) => UnsyncBoxBody::new(EventBody {
                     body: Box::pin(body),
@@ -122,12 +125,12 @@ where
 }
 
 /// Whether the response hands the connection to another protocol, or offers to.
-fn is_upgrade<R>(is_connect: bool, response: &Response<R>) -> bool {
+fn is_upgrade<R>(method: &Method, response: &Response<R>) -> bool {
     let status = response.status();
     let values = response.headers().get_all(CONNECTION).iter();
     let mut options = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
     status == StatusCode::SWITCHING_PROTOCOLS
-        || (is_connect && status.is_success())
+        || (method == Method::CONNECT && status.is_success())
         || options.any(|option| option.trim_ascii().eq_ignore_ascii_case(b"upgrade"))
 }
 
@@ -161,13 +164,16 @@ pub(crate) struct SilenceTimer {
 }
 
 impl SilenceTimer {
-    /// A timer for a response of this type; `None` unless it is an event stream.
-    pub(crate) fn new(health: Health, content_type: &[u8]) -> Option<Self> {
-        let essence = content_type.split(|byte| *byte == b';').next()?;
-        if !essence
-            .trim_ascii()
-            .eq_ignore_ascii_case(b"text/event-stream")
-        {
+    /// A timer for the response to a request with this `method`; `None` unless that is the event stream of a `GET`.
+    ///
+    /// Only `EventSource` reconnects, and it always sends `GET`. Any other client would take the end for that of a
+    /// complete response.
+    pub(crate) fn new(health: Health, method: &str, content_type: &[u8]) -> Option<Self> {
+        let essence = content_type
+            .split(|byte| *byte == b';')
+            .next()?
+            .trim_ascii();
+        if method != Method::GET || !essence.eq_ignore_ascii_case(b"text/event-stream") {
             return None;
         }
         Some(Self {
@@ -191,6 +197,7 @@ impl SilenceTimer {
             }
             Poll::Pending if self.poll_expiry(cx).is_ready() => {
                 self.expiry = None;
+                log_ended_streams();
                 return Poll::Ready(None);
             }
             _ => {}
@@ -208,6 +215,17 @@ impl SilenceTimer {
         });
         expiry.as_mut().poll(cx)
     }
+}
+
+/// Logs once in a process, however many streams, servers and workers it has.
+fn log_ended_streams() {
+    static LOGGED: Once = Once::new();
+    LOGGED.call_once(|| {
+        tracing::info!(
+            "ending the event streams of GET requests that have sent no event for {} s",
+            MAX_SILENCE.as_secs()
+        );
+    });
 }
 
 /// Whether `data` has only comments and empty lines, which clients ignore.

@@ -25,17 +25,22 @@ pub(super) async fn track<B: MessageBody + 'static>(
     let is_stopping = health.lifecycle() >= Lifecycle::Stopping;
     match response {
         Ok(response) if is_upgrade(&response) => Ok(response.map_into_boxed_body()),
-        Ok(response) => Ok(response.map_body(|head, body| {
-            if is_stopping {
-                head.set_connection_type(ConnectionType::Close);
-            }
-            let content_type = head.headers().get(CONTENT_TYPE);
-            BoxBody::new(TrackedBody {
-                body: body.boxed(),
-                timer: content_type.and_then(|value| SilenceTimer::new(health, value.as_bytes())),
-                _guard: guard,
-            })
-        })),
+        Ok(response) => {
+            let method = response.request().method().as_str();
+            let content_type = response.headers().get(CONTENT_TYPE);
+            let timer =
+                content_type.and_then(|value| SilenceTimer::new(health, method, value.as_bytes()));
+            Ok(response.map_body(|head, body| {
+                if is_stopping {
+                    head.set_connection_type(ConnectionType::Close);
+                }
+                BoxBody::new(TrackedBody {
+                    body: body.boxed(),
+                    timer,
+                    _guard: guard,
+                })
+            }))
+        }
         Err(mut error) => {
             if is_stopping {
                 error.add_response_mapper(|mut response| {
@@ -57,7 +62,7 @@ fn is_upgrade<B>(response: &ServiceResponse<B>) -> bool {
 
 struct TrackedBody {
     body: BoxBody,
-    /// Set for an event stream.
+    /// Set for the event stream of a `GET`.
     timer: Option<SilenceTimer>,
     _guard: RequestGuard,
 }

@@ -172,6 +172,33 @@ async fn a_silent_event_stream_does_not_hold_up_the_shutdown() {
 }
 
 #[tokio::test]
+async fn the_events_of_a_post_may_pause_during_the_shutdown() {
+    let (health, shutdown) = node();
+    let shutdown = shutdown.install().unwrap();
+    let address = serve(&shutdown, HealthMiddleware::new(&health), move |app| {
+        let health = health.clone();
+        let answer = move || {
+            let stopped = health.streams_closed();
+            let last = stream::once(async {
+                stopped.await;
+                sleep(Duration::from_secs(3)).await;
+                "data: last\n\n"
+            });
+            let events = stream::iter(["data: first\n\n"]).chain(last);
+            let events = events.map(|event| std::io::Result::Ok(web::Bytes::from(event)));
+            let mut response = HttpResponse::Ok();
+            std::future::ready(response.content_type("text/event-stream").streaming(events))
+        };
+        app.route("/", web::to(answer));
+    });
+    let client = send(address, "POST /", "content-length: 0\r\n").await;
+    client.peek(&mut [0]).await.unwrap();
+    shutdown.request("a test");
+    assert_eq!(shutdown.run().await.exit_code(), 0);
+    expect(client, "data: last").await;
+}
+
+#[tokio::test]
 async fn a_request_may_depend_on_the_runtime_of_an_idle_worker() {
     let (health, shutdown) = node();
     let shutdown = shutdown.install().unwrap();

@@ -2,10 +2,11 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::process::Command;
 
 use health_testkit::harness::WAIT_LIMIT;
 
-use crate::process::Node;
+use crate::process::{Node, binary};
 
 const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
                        sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
@@ -38,6 +39,20 @@ fn assert_clean_end(paths: &[&str], headers: &str, end: &[u8]) {
 #[test]
 fn silent_and_endless_event_streams_end_with_their_last_chunk() {
     assert_clean_end(&["/news", "/ticks"], "", b"\n\n\r\n0\r\n\r\n");
+}
+
+#[test]
+fn the_log_says_once_that_streams_were_ended() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let mut command = Command::new("sh");
+    command.args(["-c", r#"exec "$0" 127.0.0.1:0 2> "$1""#]);
+    command.arg(binary("streams")).arg(log.path());
+    let service = Node::start_by(command.env_remove("RUST_LOG"));
+    let _streams = [open(&service, "/news", ""), open(&service, "/news", "")];
+    service.signal("INT");
+    assert_eq!(service.end().0.code(), Some(0));
+    let log = std::fs::read_to_string(log).unwrap();
+    assert_eq!(log.matches("event streams").count(), 1, "{log}");
 }
 
 #[test]
