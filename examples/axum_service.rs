@@ -104,7 +104,8 @@ async fn write_orders(
     while let Some(Some(order)) = worker.idle(queue.recv()).await {
         journal.write_all(order.as_bytes()).await?;
     }
-    // The server has stopped. The orders that it accepted are still written.
+    // The server has stopped. The orders that it accepted are still written. `try_recv` suits only a queue that no other
+    // worker feeds.
     while let Ok(order) = queue.try_recv() {
         journal.write_all(order.as_bytes()).await?;
     }

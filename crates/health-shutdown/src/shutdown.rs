@@ -215,6 +215,52 @@ impl Shutdown {
     /// assert_eq!(jobs_done(), 50);
     /// # Ok(()) }
     /// ```
+    ///
+    /// All workers are asked to stop at the same time. So **a worker that is fed by another one** must neither close
+    /// its queue nor end with a loop of `try_recv`: both lose the jobs that are still on their way. Its second loop
+    /// waits with `recv` until the feeding worker has returned. For that, only the feeding worker may hold a sender.
+    ///
+    /// ```
+    /// # use std::sync::atomic::{AtomicU32, Ordering};
+    /// # use std::time::Duration;
+    /// # static STORED: AtomicU32 = AtomicU32::new(0);
+    /// # fn jobs_stored() -> u32 { STORED.load(Ordering::Relaxed) }
+    /// # async fn enrich(job: u32) -> u32 {
+    /// #     tokio::time::sleep(Duration::from_millis(200)).await;
+    /// #     job
+    /// # }
+    /// # async fn store(_job: u32) { STORED.fetch_add(1, Ordering::Relaxed); }
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let shutdown = health_shutdown::Shutdown::new(&health_core::Health::new())?;
+    /// # let (jobs, mut accepted) = tokio::sync::mpsc::channel(64);
+    /// let (enriched, mut queue) = tokio::sync::mpsc::channel(64);
+    /// shutdown.spawn_worker("enrich", Duration::from_secs(60), |mut worker| async move {
+    ///     while let Some(Some(job)) = worker.idle(accepted.recv()).await {
+    ///         enriched.send(enrich(job).await).await?;
+    ///     }
+    ///     while let Ok(job) = accepted.try_recv() {
+    ///         enriched.send(enrich(job).await).await?;
+    ///     }
+    ///     Ok(())
+    /// })?;
+    /// shutdown.spawn_worker("store", Duration::from_secs(60), |mut worker| async move {
+    ///     while let Some(Some(job)) = worker.idle(queue.recv()).await {
+    ///         store(job).await;
+    ///     }
+    ///     while let Some(job) = queue.recv().await {
+    ///         store(job).await;
+    ///     }
+    /// })?;
+    ///
+    /// # for job in 0..50 {
+    /// #     jobs.send(job).await?;
+    /// # }
+    /// # shutdown.request("the example is over");
+    /// # assert_eq!(shutdown.run().await.exit_code(), 0);
+    /// # assert_eq!(jobs_stored(), 50);
+    /// # Ok(()) }
+    /// ```
     pub fn spawn_worker<F, Fut>(
         &self,
         name: impl Into<String>,
