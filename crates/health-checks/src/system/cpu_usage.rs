@@ -36,7 +36,7 @@ const MIN_WINDOW: Duration = Duration::from_secs(1);
 /// The first run has nothing to compare with, and is healthy. A run less than a second after the last measurement
 /// repeats its value. If the limit has changed since the last measurement, the higher of the two limits applies once.
 ///
-/// The check is registered as `cpu-usage`, and runs every 15 s with a timeout of 5 s. Its details are `used_percent`,
+/// The check is registered as `cpu-usage`, and runs every 15 s with a timeout of 60 s. Its details are `used_percent`,
 /// `used_cores`, `limit_cores`, and `limit_of`, which is `cgroup` or `process`.
 ///
 /// # Examples

@@ -18,7 +18,7 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// Use it to notice a leak early: at the limit, the process can accept no connection and open no file.
 ///
 /// The check is degraded from 80 % of the limit, and unhealthy from 95 %. Without a limit it is healthy. The check is
-/// registered as `descriptors`, and runs every 60 s with a timeout of 5 s. Its details are `open`, `limit` and
+/// registered as `descriptors`, and runs every 60 s with a timeout of 60 s. Its details are `open`, `limit` and
 /// `used_percent`.
 ///
 /// # Examples

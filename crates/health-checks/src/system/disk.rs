@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use health_core::integration::lock;
 use health_core::{CheckExt, Outcome, Registration, Status};
@@ -15,6 +16,8 @@ use crate::limits::{FRACTIONS, StatusLimits, percent, used_fraction};
 use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "disk";
+/// Shorter than that of the other system checks, because a file system can hang.
+const TIMEOUT: Duration = Duration::from_secs(5);
 const LIMITS: StatusLimits = StatusLimits::rising(0.85, 0.95);
 /// The kubelet's default `evictionHard` has `nodefs.inodesFree` at 5 %.
 const INODE_LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
@@ -248,6 +251,7 @@ impl From<DiskCheck> for Registration {
             let mut history = lock(&history);
             check.outcome(check.measure(&mut history))
         })
+        .timeout(TIMEOUT)
         .description("a file system: mounted, writable, with space left")
         .validated(validation)
     }

@@ -30,7 +30,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 /// The page cache does not count, because the kernel frees it when programs need memory.
 ///
 /// The check is degraded from 90 % used, and unhealthy from 95 %. The check is registered as `memory`, and runs every
-/// 5 s with a timeout of 5 s. A second one needs another name. Its details are `used_percent`, `used_bytes`,
+/// 5 s with a timeout of 60 s. A second one needs another name. Its details are `used_percent`, `used_bytes`,
 /// `limit_bytes`, and `limit_of`, which is `cgroup`, `machine` or `process`.
 ///
 /// # Examples
@@ -77,8 +77,11 @@ impl MemoryCheck {
     /// other programs cannot make it fail.
     ///
     /// It compares the process's own cgroup, which is its container or its systemd unit, with the limit of that
-    /// cgroup. Without such a limit, it compares this process with the machine's memory. If the memory cannot be
-    /// measured, for example because the process has no free file descriptor, the check is only degraded.
+    /// cgroup. Without such a limit, it compares this process with the machine's memory, and its message says so. A
+    /// limit on a parent cgroup, such as that of an ECS task, does not count: use [`of_process`](Self::of_process) there.
+    ///
+    /// If the memory cannot be measured, for example because the process has no free file descriptor, the check is only
+    /// degraded.
     pub fn of_container() -> Self {
         Self::of(Scope::Container)
     }
@@ -161,8 +164,15 @@ impl MemoryCheck {
         let used = percent(used);
         let limit = percent(limit);
         let megabytes = to_f64(limit_bytes) / 1e6;
-        let message =
-            format!("memory of the {scope}: {used} % of {megabytes:.0} MB used, limit {limit} %");
+        let remark = match (self.scope, scope) {
+            (Scope::Container, "process") => {
+                "; the check sees no limit of the container, and uses the machine's memory"
+            }
+            _ => "",
+        };
+        let message = format!(
+            "memory of the {scope}: {used} % of {megabytes:.0} MB used, limit {limit} %{remark}"
+        );
         Outcome::new(status, message)
             .detail("used_percent", used)
             .detail("used_bytes", used_bytes)
@@ -254,8 +264,16 @@ mod tests {
     #[test]
     fn other_programs_do_not_count_for_a_container_without_a_limit() {
         let nowhere = Path::new("/no/such/root");
-        let (scope, ..) = MemoryCheck::of_container().measure(nowhere).unwrap();
-        assert_eq!(scope, "process");
+        let check = MemoryCheck::of_container();
+        let outcome = check.outcome(check.measure(nowhere));
+        assert_eq!(outcome.details()["limit_of"], "process");
+        assert!(outcome.message().contains("sees no limit"), "{outcome:?}");
+
+        let with_limit = check.outcome(Ok(("cgroup", MB, 1000 * MB)));
+        let of_process = MemoryCheck::of_process(MB).outcome(Ok(("process", MB, MB)));
+        for outcome in [with_limit, of_process] {
+            assert!(!outcome.message().contains("no limit"), "{outcome:?}");
+        }
     }
 
     #[test]

@@ -4,6 +4,10 @@ use std::time::Duration;
 
 use health_core::{CheckExt, Outcome, Registration, blocking_fn};
 
+/// The result of a measurement waits in the runtime's queue, which takes many seconds under CPU load. A shorter timeout
+/// would report that load as a failure, and a critical policy would restart the service for it.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
 /// Creates the registration of a system check. `run` may block.
 pub(super) fn system_check(
     name: &str,
@@ -11,5 +15,5 @@ pub(super) fn system_check(
 ) -> Registration {
     blocking_fn(name, move |_| run())
         .interval(Duration::from_secs(60))
-        .timeout(Duration::from_secs(5))
+        .timeout(TIMEOUT)
 }

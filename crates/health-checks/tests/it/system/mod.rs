@@ -11,17 +11,22 @@ mod process;
 
 use std::time::Duration;
 
-use health_checks::system::{DiskCheck, MemoryCheck};
+use health_checks::system::{CpuLoadCheck, CpuUsageCheck, DescriptorCheck, DiskCheck, MemoryCheck};
 use health_core::{CheckExt, Registration};
 
 #[test]
 fn defaults_can_be_overridden() {
-    let memory: Registration = MemoryCheck::new().into();
-    let disk = DiskCheck::new("/").named("disk-root");
-    for (registration, name, interval) in [(&memory, "memory", 5), (&disk, "disk-root", 60)] {
+    let disk: Registration = DiskCheck::new("/").named("disk-root");
+    for (registration, name, interval, timeout) in [
+        (MemoryCheck::new().into(), "memory", 5, 60),
+        (CpuUsageCheck::new().into(), "cpu-usage", 15, 60),
+        (CpuLoadCheck::new().into(), "cpu-load", 60, 60),
+        (DescriptorCheck::new().into(), "descriptors", 60, 60),
+        (disk, "disk-root", 60, 5),
+    ] {
         let spec = registration.spec();
         assert_eq!(spec.name(), name);
         assert_eq!(spec.interval(), Duration::from_secs(interval));
-        assert_eq!(spec.timeout(), Duration::from_secs(5));
+        assert_eq!(spec.timeout(), Duration::from_secs(timeout));
     }
 }
