@@ -92,6 +92,9 @@ where
     /// While the server refuses connections, the pool retries until its `acquire_timeout`, and then reports only a
     /// timeout. So if no connection is available after 100 ms, one login outside of the pool finds the reason. It does
     /// not count as one of the pool's `max_connections`.
+    ///
+    /// A server that rejects the credentials of that login still serves the pool's open connections, so the wait
+    /// continues. A pool that needs a new connection reports the same rejection by itself.
     async fn acquire(&self, deadline: Instant) -> Result<PoolConnection<DB>, ServerError> {
         let mut acquire = pin!(self.wait_for_connection());
         if *lock(&self.diagnosed_run) == Some(deadline) {
@@ -103,16 +106,20 @@ where
             Err(_elapsed) => match select(&mut acquire, &mut login).await {
                 Either::Left((result, _)) => result,
                 Either::Right((logged_in, _)) => {
-                    logged_in?;
-                    return within(deadline, Stage::Pool, acquire).await?;
+                    let rejection = logged_in?;
+                    let result = within(deadline, Stage::Pool, acquire).await;
+                    return match result.unwrap_or_else(Err) {
+                        Err(error) if is_pool_timeout(&error) => Err(quote(error, rejection)),
+                        result => result,
+                    };
                 }
             },
         };
-        // A server that hangs also makes the pool time out.
-        if matches!(&result, Err(error) if *error.kind() == ErrorKind::TimedOut(Stage::Pool)) {
-            login.await?;
+        match result {
+            // A server that hangs also makes the pool time out.
+            Err(error) if is_pool_timeout(&error) => Err(quote(error, login.await?)),
+            result => result,
         }
-        result
     }
 
     async fn wait_for_connection(&self) -> Result<PoolConnection<DB>, ServerError> {
@@ -120,8 +127,9 @@ where
         connection.map_err(|error| server_error(error, self.classify))
     }
 
-    /// Logs in outside of the pool, sends a query, and disconnects.
-    async fn log_in(&self, deadline: Instant) -> Result<(), ServerError> {
+    /// Logs in outside of the pool, sends a query, and disconnects. Succeeds if the server responds, and returns its
+    /// rejection of the credentials, if any.
+    async fn log_in(&self, deadline: Instant) -> Result<Option<ServerError>, ServerError> {
         let options = self.pool.connect_options();
         let login = async move {
             let mut connection = options.connect().await?;
@@ -130,9 +138,13 @@ where
         };
         let classify = self.classify;
         let login = login.map(move |result| result.map_err(|error| server_error(error, classify)));
-        finish_login(deadline, Box::pin(login)).await?;
+        let rejection = match finish_login(deadline, Box::pin(login)).await {
+            Ok(()) => None,
+            Err(error) if *error.kind() == ErrorKind::Credentials => Some(error),
+            Err(error) => return Err(error),
+        };
         *lock(&self.diagnosed_run) = Some(deadline);
-        Ok(())
+        Ok(rejection)
     }
 }
 
@@ -152,9 +164,21 @@ where
         within(server::now() + timeout, Stage::Query, query).await?
     }
 
-    /// A query that has to wait logs in by itself.
+    /// [`SharedPool::acquire`] logs in by itself.
     fn login(&self) -> Option<Login> {
         None
+    }
+}
+
+fn is_pool_timeout(error: &ServerError) -> bool {
+    *error.kind() == ErrorKind::TimedOut(Stage::Pool)
+}
+
+/// Adds the server's rejection of a login to a `timeout` of the pool, because the next restart would fail with it.
+fn quote(timeout: ServerError, rejection: Option<ServerError>) -> ServerError {
+    match rejection {
+        Some(rejection) => timeout.quoting(rejection),
+        None => timeout,
     }
 }
 

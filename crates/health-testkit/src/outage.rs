@@ -26,13 +26,7 @@ pub async fn only_an_outage_fails_full_pools<T>(
     fill_pools: impl Future<Output = T>,
     limit_connections: impl Future<Output = ()>,
 ) {
-    let start = |check: Registration| {
-        Monitored::start(check.critical().timeout(BUSY_TIMEOUT).thresholds(1, 1))
-    };
-    let checks: Vec<_> = checks.into_iter().map(start).collect();
-    for check in &checks {
-        check.run_until("a response", CheckState::is_healthy).await;
-    }
+    let checks = start_on_pools(checks).await;
     let _connections = fill_pools.await;
     all_become(&checks, CheckStatus::Degraded).await;
     server.suspend();
@@ -45,6 +39,39 @@ pub async fn only_an_outage_fails_full_pools<T>(
     join_all(checks.into_iter().map(Monitored::stop)).await;
 }
 
+/// Asserts that critical checks on pools that `fill_pools` has just filled are only degraded after `change_password`,
+/// and that they quote the server's `refusal`. They recover on the old connections.
+pub async fn full_pools_survive_a_changed_password<T>(
+    checks: impl IntoIterator<Item = Registration>,
+    fill_pools: impl Future<Output = T>,
+    change_password: impl Future<Output = ()>,
+    refusal: &str,
+) {
+    let checks = start_on_pools(checks).await;
+    let connections = fill_pools.await;
+    change_password.await;
+    for check in &checks {
+        let state = check.run_until(refusal, |state| state.message().contains(refusal));
+        let state = state.await;
+        assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
+    }
+    drop(connections);
+    all_become(&checks, CheckStatus::Healthy).await;
+    join_all(checks.into_iter().map(Monitored::stop)).await;
+}
+
+/// Starts the checks as critical ones, and waits until their pools have served them.
+async fn start_on_pools(checks: impl IntoIterator<Item = Registration>) -> Vec<Monitored> {
+    let start = |check: Registration| {
+        Monitored::start(check.critical().timeout(BUSY_TIMEOUT).thresholds(1, 1))
+    };
+    let checks: Vec<_> = checks.into_iter().map(start).collect();
+    for check in &checks {
+        check.run_until("a response", CheckState::is_healthy).await;
+    }
+    checks
+}
+
 async fn all_become(checks: &[Monitored], status: CheckStatus) {
     join_all(checks.iter().enumerate().map(async |(index, check)| {
         let what = format!("check {index} to be {status:?}");
@@ -53,7 +80,7 @@ async fn all_become(checks: &[Monitored], status: CheckStatus) {
             .await;
         assert_eq!(
             check.passes(Probe::Ready),
-            status == CheckStatus::Degraded,
+            status != CheckStatus::Unhealthy,
             "{what}"
         );
         assert!(

@@ -27,6 +27,10 @@ pub trait Pool: Send + Sync + 'static {
     async fn ping(&self, timeout: Duration) -> Result<(), ServerError>;
 
     /// Returns a login outside of the pool. With `None`, a timeout of the pool means that the pool is full.
+    ///
+    /// sqlx returns `None`, and has its own login in `health-sqlx`. Its pool retries a refused connection silently, so
+    /// even an empty pool or a lag source needs a login to report the reason at once, and this one serves neither. A
+    /// change to what the result of a login means must be made in both places.
     fn login(&self) -> Option<Login>;
 }
 

@@ -8,7 +8,9 @@ use crate::check::{SHORT, connect, pool, pooled, sqlx, sqlx08};
 use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, WAIT_LIMIT, result};
 use health_testkit::mysql::{self, address};
-use health_testkit::outage::{only_an_outage_fails_full_pools, suspend_until_timeout};
+use health_testkit::outage::{
+    full_pools_survive_a_changed_password, only_an_outage_fails_full_pools, suspend_until_timeout,
+};
 use health_testkit::server::Server;
 
 const EXHAUSTED: &str = "no free connection in the pool";
@@ -77,6 +79,38 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
         }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_pool_survives_a_changed_password_and_a_new_pool_names_it() {
+    const REFUSAL: &str = "Access denied";
+    let server = mysql::start().await;
+    let mut admin = mysql::admin(server.port).await;
+    let more_connections = admin.query_drop("SET GLOBAL max_connections = 50");
+    more_connections.await.unwrap();
+    let address = address("app", server.port);
+    let native = pool(&address, 1);
+    let new = sqlx(&address, 1);
+    let old = sqlx08(&address, 1);
+    let checks = [
+        MysqlCheck::new(native.clone()).into(),
+        MysqlCheck::new(new.clone()).into(),
+        MysqlCheck::new(old.clone()).into(),
+    ];
+    let fill = async {
+        (
+            native.get_conn().await.unwrap(),
+            new.acquire().await.unwrap(),
+            old.acquire().await.unwrap(),
+        )
+    };
+    let change = admin.query_drop("ALTER USER app@'%' IDENTIFIED BY 'rotated'");
+    let change = async { change.await.unwrap() };
+    full_pools_survive_a_changed_password(checks, fill, change, REFUSAL).await;
+    for empty in pooled(&address, 1) {
+        assert_failed_with(&*result(empty).await, REFUSAL);
+    }
+    mysql::end(server);
 }
 
 #[tokio::test]

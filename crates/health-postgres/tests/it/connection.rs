@@ -6,14 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::{Check, CheckContext, CheckExt, CheckState, CheckStatus, model::Cause};
+use health_lag::LagSource as _;
+use health_postgres::lag::PostgresPrimary;
 use health_postgres::{ConnectionSource, PostgresCheck};
 use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, result};
-use health_testkit::outage::{only_an_outage_fails_full_pools, suspend_until_timeout};
+use health_testkit::outage::{
+    full_pools_survive_a_changed_password, only_an_outage_fails_full_pools, suspend_until_timeout,
+};
 use health_testkit::postgres::{self, address};
 use health_testkit::proxy::Proxy;
 use health_testkit::raw;
-use health_testkit::server::Server;
+use health_testkit::server::{Server, free_port};
 
 use crate::{connect, deadpool, pools, run, sqlx, sqlx08};
 
@@ -180,6 +184,64 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
         }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_pool_survives_a_changed_password_and_a_new_pool_names_it() {
+    const REFUSAL: &str = "password authentication failed";
+    let server = postgres::start().await;
+    let admin = postgres::admin(server.port).await;
+    let address = address("app", server.port);
+    let deadpool = deadpool(&address, 1);
+    let new = sqlx(&address, 1);
+    let old = sqlx08(&address, 1);
+    // After the change, this pool times out before the outside login is refused.
+    let patience = Duration::from_millis(800);
+    let (proxy, proxy_port) = Proxy::start(server.port, Duration::ZERO);
+    let (_slow_proxy, slow_port) = Proxy::start(server.port, patience);
+    let impatient = ::sqlx::postgres::PgPoolOptions::new().max_connections(1);
+    let impatient = impatient.acquire_timeout(patience);
+    let impatient = impatient
+        .connect_lazy(&postgres::address("app", proxy_port))
+        .unwrap();
+    let checks = [
+        PostgresCheck::new(deadpool.clone()).into(),
+        PostgresCheck::new(new.clone()).into(),
+        PostgresCheck::new(old.clone()).into(),
+        PostgresCheck::new(impatient.clone()).into(),
+    ];
+    let fill = async {
+        (
+            deadpool.get().await.unwrap(),
+            new.acquire().await.unwrap(),
+            old.acquire().await.unwrap(),
+            until_ok(async || impatient.acquire().await).await,
+        )
+    };
+    let change = async {
+        proxy.move_to(slow_port);
+        run(&admin, "ALTER ROLE app PASSWORD 'rotated'").await;
+    };
+    full_pools_survive_a_changed_password(checks, fill, change, REFUSAL).await;
+    for empty in pools(&address, 1) {
+        assert_failed_with(&*result(PostgresCheck::new(empty)).await, REFUSAL);
+    }
+    postgres::end(server);
+}
+
+/// sqlx itself would retry for 30 s, and then report a timeout.
+#[tokio::test]
+async fn an_empty_pool_reports_a_refused_connection() {
+    let address = address("app", free_port());
+    for empty in pools(&address, 1) {
+        let state = result(PostgresCheck::new(empty)).await;
+        assert_failed_with(&state, "Connection refused");
+        assert_eq!(state.cause(), Cause::Reported);
+    }
+    for empty in pools(&address, 1) {
+        let error = PostgresPrimary::new(empty, 1).poll().await.unwrap_err();
+        assert!(error.to_string().contains("Connection refused"), "{error}");
+    }
 }
 
 async fn until_ok<T, E>(attempt: impl AsyncFn() -> Result<T, E>) -> T {

@@ -9,7 +9,9 @@ use health_redis::{RedisCheck, RedisKeyValue};
 use health_testkit::assertions::{SECRET, assert_run_unhealthy, assert_unhealthy};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::lag::as_check;
-use health_testkit::outage::only_an_outage_fails_full_pools;
+use health_testkit::outage::{
+    full_pools_survive_a_changed_password, only_an_outage_fails_full_pools,
+};
 use health_testkit::server::{Server, free_port};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, InfoDict};
@@ -119,6 +121,17 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
         }),
     )
     .await;
+}
+
+#[tokio::test]
+async fn a_full_pool_survives_a_changed_password() {
+    let server = start(&[]);
+    let mut admin = connection(&server).await;
+    let pool = pool(&server, 1);
+    let checks = [RedisCheck::new(pool.clone()).into()];
+    let fill = async { pool.get().await.unwrap() };
+    let change = execute(&mut admin, "CONFIG SET requirepass rotated");
+    full_pools_survive_a_changed_password(checks, fill, change, "Authentication required").await;
 }
 
 #[tokio::test]
