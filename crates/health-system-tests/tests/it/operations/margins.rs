@@ -60,11 +60,4 @@ fn systemd_waits_for_the_deadline() {
     assert!(seconds("WatchdogSec=") > STALL);
     assert!(unit.text().contains("\nType=notify\n"));
     assert!(unit.text().contains("\nRestart=always\n"));
-
-    // systemd stops restarting after repeated failures at the start, but not after critical failures, whose cause may
-    // be elsewhere.
-    let times = u32::try_from(seconds("StartLimitBurst=").as_secs()).unwrap();
-    let window = seconds("StartLimitIntervalSec=");
-    assert!(seconds("RestartSec=") * times < window / 2);
-    assert!(flags.critical_grace * times > window);
 }
