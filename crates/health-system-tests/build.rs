@@ -7,8 +7,8 @@ use std::{env, fs};
 /// How the tested program differs from that of the README.
 const README_CHANGES: [(&str, &str); 3] = [
     (r#""0.0.0.0:8080""#, r#"std::env::var("ADDRESS")?"#),
-    ("from_secs(30)", "from_secs(2)"),
-    ("Router::new()", "faults(pool)"),
+    ("fn main", "fn with_toolkit"),
+    ("Router::new()", "service(pool, &shutdown)?"),
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -23,6 +23,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     write("readme.rs", readme)?;
     write("clean_up.rs", block("docs/shutdown.md", "fn clean_up")?)?;
+    let chain = block("docs/shutdown.md", "fn spawn_chain")?;
+    write("chain.rs", export(&chain))?;
+    let keep_open = block("docs/axum.md", "fn keep_open")?;
+    write("keep_open.rs", export(&keep_open))?;
+    write(
+        "after_release.rs",
+        block("docs/databases.md", "after_release")?,
+    )?;
     write("adopt.rs", block("docs/shutdown.md", "fn adopt")?)?;
     write("tracker.rs", block("docs/shutdown.md", "TaskTracker")?)?;
     write("cluster_guide.rs", block("docs/cluster.md", "fn main")?)?;
@@ -34,6 +42,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("diesel.rs", block("docs/databases.md", "r2d2")?)?;
     write("opentelemetry.rs", block("docs/metrics.md", "Meter")?)?;
     Ok(())
+}
+
+/// Makes the functions of `code` visible outside of the module that includes it.
+fn export(code: &str) -> String {
+    code.replace("\nfn ", "\npub(super) fn ")
+        .replace("\nasync fn ", "\npub(super) async fn ")
 }
 
 /// The first Rust block of `document` that contains `marker`.

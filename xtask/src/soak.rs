@@ -1,5 +1,5 @@
 //! `cargo xtask soak`: runs the tests that take too long for CI: many runs of the leak tests, traffic through pools
-//! in real time, the simulators, and the fuzz targets.
+//! in real time, a service under CPU load, the simulators, and the fuzz targets.
 
 use anyhow::Result;
 use xshell::{Shell, cmd};
@@ -11,6 +11,8 @@ pub(crate) fn run(sh: &Shell) -> Result<()> {
     for line in [
         "HEALTH_SOAK=1 cargo test --workspace --tests --all-features leak",
         "HEALTH_SOAK=1 cargo test --workspace --tests --all-features agrees_with_requests",
+        "cargo build --workspace --examples --all-features",
+        "HEALTH_SOAK=1 cargo test --workspace --tests --all-features its_twin",
         "HEALTH_SOAK=1 cargo test -p health-cluster --features config --release --lib simulation",
         "HEALTH_MUTATION_REQUESTS=1000000 cargo test -p health-http --release --lib mutated_requests_do_no_harm",
     ] {

@@ -9,6 +9,7 @@
 
 mod actix;
 mod cluster;
+mod databases_guide;
 mod diesel;
 mod everything;
 mod examples;
@@ -29,3 +30,4 @@ mod recovery;
 mod shutdown_guide;
 mod startup;
 mod streams;
+mod twin;

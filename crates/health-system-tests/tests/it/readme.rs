@@ -1,31 +1,29 @@
-//! The README's program through a SIGTERM, an outage, an overload, a failover and a memory leak, with real PostgreSQL.
+//! The README's program says what the README shows, during a SIGTERM, an outage and a failover of real PostgreSQL.
+//! `twin` compares what its clients get with a hand-written service.
 
 use std::io::Write as _;
 use std::net::TcpStream;
 use std::process::Command;
-use std::thread;
 use std::time::Duration;
 
-use health_testkit::cgroup::Cgroup;
 use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::postgres;
 use health_testkit::proxy::Proxy;
-use health_testkit::server::{Server, free_port};
+use health_testkit::server::free_port;
 
 use crate::examples::Example;
 use crate::process::{binary, exchange, signal, until};
 
 const README: &str = include_str!("../../../../README.md");
+const LOG_FILTER: &str = "RUST_LOG=my_app=debug,health=info";
 
 /// Starts the program, and returns it with its address once it is ready.
-fn start(database: &Server) -> (Example, String) {
-    start_by(&mut Command::new(binary("readme")), database.port)
-}
-
-fn start_by(command: &mut Command, database_port: u16) -> (Example, String) {
+fn start(database_port: u16) -> (Example, String) {
     let address = format!("127.0.0.1:{}", free_port());
     let service = Example::start(
-        command
+        Command::new("env")
+            .arg(LOG_FILTER)
+            .arg(binary("readme"))
             .env("DATABASE_URL", postgres::admin_address(database_port))
             .env("ADDRESS", &address),
     );
@@ -41,7 +39,7 @@ fn get(address: &str, path: &str) -> (u16, String) {
 #[tokio::test]
 async fn it_responds_as_shown_and_keeps_serving_after_sigterm() {
     let database = postgres::start().await;
-    let (service, address) = start(&database);
+    let (service, address) = start(database.port);
     for path in ["/readyz", "/health"] {
         let (_, body) = get(&address, path);
         let shown = format!("$ curl localhost:8080{path}\n{}\n", body.trim_end());
@@ -55,14 +53,12 @@ async fn it_responds_as_shown_and_keeps_serving_after_sigterm() {
 }
 
 #[tokio::test]
-async fn an_outage_fails_readiness_and_restarts_nothing() {
+async fn an_outage_fails_readiness_and_the_log_says_why() {
     let mut database = postgres::start().await;
-    let (service, address) = start(&database);
+    let (service, address) = start(database.port);
     database.kill();
     until("503", || get(&address, "/readyz").0 == 503);
     service.wait_for("postgres is not accepting connections: Connection refused");
-    // A policy that covered the database would begin a shutdown within this time.
-    tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(get(&address, "/livez").0, 200);
 
     database.restart();
@@ -73,33 +69,11 @@ async fn an_outage_fails_readiness_and_restarts_nothing() {
 }
 
 #[tokio::test]
-async fn an_overload_only_degrades_it() {
-    let database = postgres::start().await;
-    let (service, address) = start(&database);
-    let mut was_degraded = false;
-    thread::scope(|scope| {
-        // The pool has 10 connections, so each query waits for 9 s, and all take 30 s.
-        let client = || (0..3).all(|_| get(&address, "/slow").1 == "done");
-        let clients: Vec<_> = (0..100).map(|_| scope.spawn(client)).collect();
-        until("the end of the load", || {
-            assert_eq!(get(&address, "/readyz").0, 200, "{}", service.output());
-            was_degraded |= get(&address, "/health").1.contains("degraded");
-            clients.iter().all(thread::ScopedJoinHandle::is_finished)
-        });
-        assert!(clients.into_iter().all(|client| client.join().unwrap()));
-    });
-    assert!(was_degraded, "{}", service.output());
-    signal(&service.child, "INT");
-    service.assert_clean_exit();
-    postgres::end(database);
-}
-
-#[tokio::test]
 async fn a_failover_that_silences_the_pool_fails_readiness() {
     let database = postgres::start().await;
     let admin = postgres::admin(database.port).await;
     let (proxy, port) = Proxy::start(database.port, Duration::ZERO);
-    let (service, address) = start_by(&mut Command::new(binary("readme")), port);
+    let (service, address) = start(port);
     // Each of the pool's 10 connections gets a query that waits for this lock.
     admin
         .batch_execute("SELECT pg_advisory_lock(1)")
@@ -141,30 +115,9 @@ async fn a_failover_that_silences_the_pool_fails_readiness() {
 
     proxy.close_blackholed();
     until("readiness", || get(&address, "/readyz").0 == 200);
-    assert_eq!(get(&address, "/slow").1, "done");
+    assert_eq!(get(&address, "/query").1, "done");
     drop(clients);
     signal(&service.child, "INT");
     service.assert_clean_exit();
-    postgres::end(database);
-}
-
-#[tokio::test]
-async fn a_leak_that_fills_the_container_exits_with_70() {
-    const LIMIT_MIB: u64 = 256;
-    let group = Cgroup::for_process(std::process::id());
-    if !group.create(LIMIT_MIB << 20) {
-        return;
-    }
-    let database = postgres::start().await;
-    let mut command = Command::new("sh");
-    command.args(["-c", r#"echo $$ > "$0" && exec "$1""#]);
-    command.args([group.processes(), binary("readme")]);
-    let (service, address) = start_by(&mut command, database.port);
-    // The program itself needs less than the remaining 5 %.
-    for _ in 0..=LIMIT_MIB * 95 / 100 {
-        assert_eq!(get(&address, "/leak").0, 200);
-    }
-    service.assert_exit(70, "memory of the cgroup");
-    group.remove();
     postgres::end(database);
 }

@@ -1,0 +1,148 @@
+//! Compares the README's program with its twin, the same service in plain axum. Both get the same traffic and the same
+//! event. Each row in which we do worse is in the list "Where a hand-written service does better" of `docs/checks.md`.
+
+mod scenarios;
+mod service;
+
+use std::io::Write as _;
+use std::thread;
+
+use health_testkit::harness::block_on;
+use health_testkit::postgres;
+
+use Process::{Exited, Running};
+use Readiness::{Fails, Recovers, Stays};
+use service::{Launcher, Setup};
+
+/// A test server accepts only 30 connections.
+const ROWS_PER_DATABASE: usize = 8;
+
+/// What the clients of a service got: complete responses, stored jobs, and what has become of the process.
+type Outcome = (usize, usize, Process);
+/// Starts the service, and sends it the traffic and the event.
+type Scenario = fn(&Launcher) -> scenarios::Traffic;
+/// The name, the scenario, our outcome, that of the twin, and our readiness.
+type Row = (&'static str, Scenario, Outcome, Outcome, Readiness);
+
+/// The state of the process, at most a minute after the traffic has ended.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Process {
+    Running,
+    Exited(i32),
+}
+
+/// What a load balancer sees of our service.
+#[derive(Clone, Copy, Debug)]
+enum Readiness {
+    /// Every probe passes.
+    Stays,
+    /// The last probe fails.
+    Fails,
+    /// Probes may fail, but the last one passes.
+    Recovers,
+}
+
+impl Readiness {
+    fn matches(self, probes: &[bool]) -> bool {
+        match self {
+            Stays => probes == [true],
+            Fails => probes.last() == Some(&false),
+            Recovers => probes.last() == Some(&true),
+        }
+    }
+}
+
+#[rustfmt::skip]
+const ROWS: &[Row] = {
+    use scenarios::*;
+    &[
+        // We do as well as the twin, or better.
+        ("SIGTERM, then a request", late_request, (1, 0, Exited(0)), (0, 0, Exited(0)), Fails),
+        ("SIGTERM in the events of a POST", |l| interrupt(l, "POST /answer"), (1, 0, Exited(0)), (1, 0, Exited(0)), Fails),
+        ("SIGTERM in the events of a GET that is kept open", |l| interrupt(l, "GET /answer/open"), (1, 0, Exited(0)), (1, 0, Exited(0)), Fails),
+        ("SIGTERM in a download", |l| interrupt(l, "GET /download"), (1, 0, Exited(0)), (1, 0, Exited(0)), Fails),
+        ("SIGTERM in an endless GET", |l| interrupt_endless(l, "GET /news"), (0, 0, Exited(0)), (0, 0, Running), Fails),
+        ("SIGTERM in an endless POST", |l| interrupt_endless(l, "POST /news"), (0, 0, Exited(124)), (0, 0, Running), Fails),
+        ("SIGTERM with jobs in a chain of workers", |l| interrupt_jobs(l, "chain"), (50, 50, Exited(0)), (50, 50, Exited(0)), Fails),
+        ("a long job that beats", |l| one_job(l, "long-job-with-beats"), (1, 1, Running), (1, 1, Running), Stays),
+        ("a handler panics", panic, (1, 0, Running), (1, 0, Running), Stays),
+        ("a handler blocks the runtime", blocked_runtime, (1, 0, Running), (1, 0, Running), Recovers),
+        ("the pool is overloaded", overloaded_pool, (300, 0, Running), (300, 0, Running), Stays),
+        ("the password of a busy pool changes", changed_password, (300, 0, Running), (300, 0, Running), Stays),
+        ("the database stops", stopped_database, (1, 0, Running), (1, 0, Running), Fails),
+        // We do worse.
+        ("SIGTERM in the events of a GET", |l| interrupt(l, "GET /answer"), (0, 0, Exited(0)), (1, 0, Exited(0)), Fails),
+        ("SIGTERM in a request that outlasts the deadline", |l| interrupt(l, "GET /report"), (0, 0, Exited(124)), (1, 0, Exited(0)), Fails),
+        ("SIGTERM before a slow flush", |l| interrupt_jobs(l, "slow-flush"), (50, 0, Exited(71)), (50, 50, Exited(0)), Fails),
+        ("SIGHUP for a reload", hangup, (0, 0, Exited(0)), (0, 0, Running), Fails),
+        ("a long job that does not beat", |l| one_job(l, "long-job"), (1, 0, Exited(70)), (1, 1, Running), Fails),
+        ("a request during a migration", early_request, (0, 0, Running), (1, 0, Running), Recovers),
+        ("a page is named `live`", page_named_like_a_probe, (0, 0, Running), (1, 0, Running), Stays),
+        ("the process is frozen between requests", frozen, (1, 0, Running), (1, 0, Running), Recovers),
+        ("the memory stays nearly full", full_memory, (244, 0, Exited(70)), (244, 0, Running), Fails),
+    ]
+};
+
+/// These take minutes, and most of the machine's CPU time.
+#[rustfmt::skip]
+const SOAK_ROWS: &[Row] = {
+    use scenarios::cpu_load;
+    &[
+        ("CPU load on the runtime", |l| cpu_load(l, "GET /compute"), (6_000, 0, Running), (6_000, 0, Running), Recovers),
+        ("CPU load in `spawn_blocking`", |l| cpu_load(l, "GET /compute/blocking"), (6_000, 0, Running), (6_000, 0, Running), Stays),
+    ]
+};
+
+/// `cargo xtask soak` selects this test by its name.
+#[test]
+fn a_service_and_its_twin_do_as_the_table_says() {
+    let mut mismatches = compare(ROWS);
+    if std::env::var_os("HEALTH_SOAK").is_some() {
+        mismatches.extend(compare(SOAK_ROWS));
+    }
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
+}
+
+/// Runs both services of all rows at once, and describes the results that differ from the table.
+fn compare(rows: &[Row]) -> Vec<String> {
+    let groups = rows.chunks(ROWS_PER_DATABASE);
+    let databases: Vec<_> = groups.map(|_| block_on(postgres::start())).collect();
+    let mismatches = thread::scope(|scope| {
+        let mut runs = Vec::new();
+        for (index, row) in rows.iter().enumerate() {
+            for setup in [Setup::Toolkit, Setup::ByHand] {
+                let launcher = Launcher {
+                    setup,
+                    database_port: databases[index / ROWS_PER_DATABASE].port,
+                };
+                let thread = thread::Builder::new().name(format!("{}, {setup:?}", row.0));
+                let run = thread.spawn_scoped(scope, move || find_mismatch(row, &launcher));
+                runs.push(run.unwrap());
+            }
+        }
+        let results = runs.into_iter().map(|run| run.join().unwrap());
+        results.flatten().collect()
+    });
+    databases.into_iter().for_each(postgres::end);
+    mismatches
+}
+
+fn find_mismatch(row: &Row, launcher: &Launcher) -> Option<String> {
+    let &(name, scenario, ours, by_hand, readiness) = row;
+    let (mut service, responses) = scenario(launcher)?;
+    let process = service.wait_for_exit().map_or(Running, Exited);
+    let log = service.output();
+    let outcome = (responses, log.matches("stored job").count(), process);
+    let probes = service.end();
+    let is_expected = match launcher.setup {
+        Setup::Toolkit => outcome == ours && readiness.matches(&probes),
+        Setup::ByHand => outcome == by_hand,
+    };
+    let result = format!(
+        "{name}, {:?}: {outcome:?}; ready: {probes:?}",
+        launcher.setup
+    );
+    // The test runner would hide the output of `eprintln!`.
+    let _ = writeln!(std::io::stderr(), "{result}");
+    (!is_expected).then(|| format!("{result}\n{log}"))
+}

@@ -1,0 +1,130 @@
+//! The traffic and the event of each row. A scenario returns `None` if the machine does not permit it.
+#![allow(clippy::unnecessary_wraps, reason = "all scenarios have the same type")]
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use health_testkit::cgroup::Cgroup;
+use health_testkit::harness::block_on;
+use health_testkit::postgres;
+
+use super::service::{Launcher, Service, is_complete};
+
+/// The service, and the number of complete responses.
+pub(super) type Traffic = Option<(Service, usize)>;
+
+/// A load balancer has not noticed the shutdown yet.
+pub(super) fn late_request(launcher: &Launcher) -> Traffic {
+    let service = launcher.start();
+    service.signal("TERM");
+    sleep(Duration::from_secs(2));
+    one_request(service, "GET /page")
+}
+
+pub(super) fn interrupt(launcher: &Launcher, request: &str) -> Traffic {
+    let service = launcher.start();
+    let response = service.open(request);
+    service.signal("TERM");
+    Some((service, is_complete(response).into()))
+}
+
+pub(super) fn interrupt_endless(launcher: &Launcher, request: &str) -> Traffic {
+    let mut service = launcher.start();
+    service.clients.push(service.open(request));
+    service.signal("TERM");
+    Some((service, 0))
+}
+
+pub(super) fn interrupt_jobs(launcher: &Launcher, part: &str) -> Traffic {
+    let service = launcher.start_with(part);
+    let accepted = service.load("POST /jobs", 1, 50);
+    service.signal("TERM");
+    Some((service, accepted))
+}
+
+pub(super) fn one_job(launcher: &Launcher, part: &str) -> Traffic {
+    one_request(launcher.start_with(part), "POST /jobs")
+}
+
+pub(super) fn hangup(launcher: &Launcher) -> Traffic {
+    let service = launcher.start_with("reload");
+    service.signal("HUP");
+    Some((service, 0))
+}
+
+pub(super) fn panic(launcher: &Launcher) -> Traffic {
+    let service = launcher.start();
+    assert!(!service.request("GET /panic"));
+    one_request(service, "GET /page")
+}
+
+pub(super) fn blocked_runtime(launcher: &Launcher) -> Traffic {
+    one_request(launcher.start(), "GET /block")
+}
+
+pub(super) fn page_named_like_a_probe(launcher: &Launcher) -> Traffic {
+    one_request(launcher.start(), "GET /live")
+}
+
+/// The port is open from the start, as under socket activation.
+pub(super) fn early_request(launcher: &Launcher) -> Traffic {
+    let service = launcher.spawn(Some("migration"), None);
+    let responses = service.request("GET /page").into();
+    Some((service.ready(), responses))
+}
+
+pub(super) fn frozen(launcher: &Launcher) -> Traffic {
+    let service = launcher.start();
+    service.signal("STOP");
+    // The result of the database's check expires after 20 s.
+    sleep(Duration::from_secs(25));
+    service.signal("CONT");
+    one_request(service, "GET /page")
+}
+
+/// The pool has 10 connections, so each query waits for 9 s, and all take 30 s.
+pub(super) fn overloaded_pool(launcher: &Launcher) -> Traffic {
+    let service = launcher.start_on(block_on(postgres::start()));
+    let responses = service.load("GET /query", 100, 3);
+    Some((service, responses))
+}
+
+pub(super) fn changed_password(launcher: &Launcher) -> Traffic {
+    let database = block_on(postgres::start());
+    let port = database.port;
+    let service = launcher.start_on(database);
+    // These requests open all connections of the pool.
+    let before = service.load("GET /query", 15, 4);
+    block_on(async {
+        let admin = postgres::admin(port).await;
+        let change = admin.batch_execute("ALTER ROLE app PASSWORD 'rotated'");
+        change.await.unwrap();
+    });
+    let after = service.load("GET /query", 15, 16);
+    Some((service, before + after))
+}
+
+pub(super) fn stopped_database(launcher: &Launcher) -> Traffic {
+    let mut service = launcher.start_on(block_on(postgres::start()));
+    service.database.take().unwrap().kill();
+    one_request(service, "GET /page")
+}
+
+/// A leak, or a cache that has reached its size, takes just over 95 % of the container's memory.
+pub(super) fn full_memory(launcher: &Launcher) -> Traffic {
+    let service = launcher.start().limit(Cgroup::for_process, 256 << 20)?;
+    let responses = service.load("GET /allocate", 1, 244);
+    Some((service, responses))
+}
+
+/// With a quarter of a core, each request waits for 8 s, and all take two minutes.
+pub(super) fn cpu_load(launcher: &Launcher, request: &str) -> Traffic {
+    let service = launcher.start().limit(Cgroup::cpu_for_process, 25_000)?;
+    let responses = service.load(request, 400, 15);
+    Some((service, responses))
+}
+
+fn one_request(service: Service, request: &str) -> Traffic {
+    let responses = service.request(request).into();
+    Some((service, responses))
+}
