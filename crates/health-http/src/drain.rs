@@ -166,8 +166,8 @@ pub(crate) struct SilenceTimer {
 impl SilenceTimer {
     /// A timer for the response to a request with this `method`; `None` unless that is the event stream of a `GET`.
     ///
-    /// Only `EventSource` reconnects, and it always sends `GET`. Any other client would take the end for that of a
-    /// complete response.
+    /// Only `EventSource` reconnects, and it always sends `GET`. Any other client would mistake the cut stream for
+    /// a complete response.
     pub(crate) fn new(health: Health, method: &str, content_type: &[u8]) -> Option<Self> {
         let essence = content_type
             .split(|byte| *byte == b';')

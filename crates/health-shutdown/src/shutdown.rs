@@ -218,7 +218,8 @@ impl Shutdown {
     ///
     /// All workers are asked to stop at the same time. So **a worker that is fed by another one** must neither close
     /// its queue nor end with a loop of `try_recv`: both lose the jobs that are still on their way. Its second loop
-    /// waits with `recv` until the feeding worker has returned. For that, only the feeding worker may hold a sender.
+    /// waits with `recv` until the feeding worker has returned. For that, only the feeding worker may hold a sender,
+    /// and the `timeout` of the fed worker must cover the last jobs of both.
     ///
     /// ```
     /// # use std::sync::atomic::{AtomicU32, Ordering};

@@ -28,9 +28,9 @@ pub trait Pool: Send + Sync + 'static {
 
     /// Returns a login outside of the pool. With `None`, a timeout of the pool means that the pool is full.
     ///
-    /// sqlx returns `None`, and has its own login in `health-sqlx`. Its pool retries a refused connection silently, so
-    /// even an empty pool or a lag source needs a login to report the reason at once, and this one serves neither. A
-    /// change to what the result of a login means must be made in both places.
+    /// `health-sqlx` returns `None`, and logs in by itself. A pool of sqlx retries a refused connection without
+    /// reporting it, so an empty pool and a lag source need a login too, to report the reason at once. This login runs
+    /// only for a check on a pool that has connections. If you change how its result is judged, change both.
     fn login(&self) -> Option<Login>;
 }
 

@@ -26,5 +26,5 @@ fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
 /// Takes the place of the README's empty router.
 fn service(pool: sqlx::PgPool, shutdown: &Shutdown) -> Result<Router, Box<dyn std::error::Error>> {
     let jobs = Part::from_env()?.map(|part| part.attach(shutdown));
-    Ok(routes::routes(pool, jobs.transpose()?.flatten()))
+    Ok(routes::routes(pool, jobs.transpose()?))
 }

@@ -13,8 +13,8 @@ use tokio::time::{Duration, sleep};
 
 use chain::{enrich, store};
 
-/// Longer than [`WORKER_TIMEOUT`], and than the default deadline of a step.
-const LONG_SECONDS: u64 = 12;
+/// Longer than the drain delay plus [`WORKER_TIMEOUT`], or plus the default deadline of a step.
+const LONG_SECONDS: u64 = 15;
 const WORKER_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
@@ -25,9 +25,11 @@ pub(crate) enum Part {
     LongJob,
     /// The same, and the job shows its progress.
     LongJobWithBeats,
+    /// The worker returns an error at its first job.
+    FailingJob,
     /// The jobs are stored after the last request, which takes long.
     SlowFlush,
-    /// A long migration comes before the first request.
+    /// A long migration comes before the first request. It counts as a stored job.
     Migration,
     /// The service handles SIGHUP, as one does that reloads its configuration.
     Reload,
@@ -44,14 +46,11 @@ impl Part {
         name.map(|name| Self::from_str(&name, false)).transpose()
     }
 
-    /// Starts the part with the toolkit. Returns the queue, if the part takes jobs.
-    pub(crate) fn attach(
-        self,
-        shutdown: &Shutdown,
-    ) -> Result<Option<Sender<String>>, Box<dyn Error>> {
+    /// Starts the part with the toolkit. Returns the sender for its jobs.
+    pub(crate) fn attach(self, shutdown: &Shutdown) -> Result<Sender<String>, Box<dyn Error>> {
         let (jobs, mut queue) = mpsc::channel(64);
         match self {
-            Self::Chain => return Ok(Some(chain::spawn_chain(shutdown)?)),
+            Self::Chain => return Ok(chain::spawn_chain(shutdown)?),
             Self::LongJob | Self::LongJobWithBeats => {
                 shutdown.spawn_worker("jobs", WORKER_TIMEOUT, |mut worker| async move {
                     while let Some(Some(job)) = worker.idle(queue.recv()).await {
@@ -65,14 +64,20 @@ impl Part {
                     }
                 })?;
             }
+            Self::FailingJob => {
+                shutdown.spawn_worker("jobs", WORKER_TIMEOUT, |mut worker| async move {
+                    worker.idle(queue.recv()).await;
+                    Err("invalid job".into())
+                })?;
+            }
             Self::SlowFlush => {
                 let step = Step::new("flush", |_| flush(queue));
                 shutdown.add_step(Phase::Flush, step)?;
             }
-            Self::Migration => shutdown.spawn_startup("migration", work_long(|| ()))?,
+            Self::Migration => shutdown.spawn_startup("migration", migrate())?,
             Self::Reload => handle_hangup()?,
         }
-        Ok(Some(jobs))
+        Ok(jobs)
     }
 
     /// Starts the part without the toolkit. Returns the queue and the task that empties it, if the part takes jobs.
@@ -92,9 +97,10 @@ impl Part {
                     store(job).await;
                 }
             }),
+            Self::FailingJob => tokio::spawn(async move { drop(queue.recv().await) }),
             Self::SlowFlush => tokio::spawn(flush(queue)),
             Self::Migration => {
-                work_long(|| ()).await;
+                migrate().await;
                 return Ok(None);
             }
             Self::Reload => return handle_hangup().map(|()| None),
@@ -109,6 +115,11 @@ async fn work_long(progress: impl Fn()) {
         sleep(Duration::from_secs(1)).await;
         progress();
     }
+}
+
+async fn migrate() {
+    work_long(|| ()).await;
+    store("job".into()).await;
 }
 
 /// Collects the jobs until the server has stopped, and then stores them.

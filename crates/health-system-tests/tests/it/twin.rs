@@ -38,7 +38,7 @@ enum Readiness {
     Stays,
     /// The last probe fails.
     Fails,
-    /// Probes may fail, but the last one passes.
+    /// The last probe passes. Earlier ones usually fail, but may miss a short failure.
     Recovers,
 }
 
@@ -63,23 +63,27 @@ const ROWS: &[Row] = {
         ("SIGTERM in a download", |l| interrupt(l, "GET /download"), (1, 0, Exited(0)), (1, 0, Exited(0)), Fails),
         ("SIGTERM in an endless GET", |l| interrupt_endless(l, "GET /news"), (0, 0, Exited(0)), (0, 0, Running), Fails),
         ("SIGTERM in an endless POST", |l| interrupt_endless(l, "POST /news"), (0, 0, Exited(124)), (0, 0, Running), Fails),
-        ("SIGTERM with jobs in a chain of workers", |l| interrupt_jobs(l, "chain"), (50, 50, Exited(0)), (50, 50, Exited(0)), Fails),
+        ("SIGTERM with jobs in a chain of workers", |l| interrupt_jobs(l, "chain", 50), (50, 50, Exited(0)), (50, 50, Exited(0)), Fails),
         ("a long job that beats", |l| one_job(l, "long-job-with-beats"), (1, 1, Running), (1, 1, Running), Stays),
         ("a handler panics", panic, (1, 0, Running), (1, 0, Running), Stays),
-        ("a handler blocks the runtime", blocked_runtime, (1, 0, Running), (1, 0, Running), Recovers),
         ("the pool is overloaded", overloaded_pool, (300, 0, Running), (300, 0, Running), Stays),
         ("the password of a busy pool changes", changed_password, (300, 0, Running), (300, 0, Running), Stays),
         ("the database stops", stopped_database, (1, 0, Running), (1, 0, Running), Fails),
         // We do worse.
         ("SIGTERM in the events of a GET", |l| interrupt(l, "GET /answer"), (0, 0, Exited(0)), (1, 0, Exited(0)), Fails),
         ("SIGTERM in a request that outlasts the deadline", |l| interrupt(l, "GET /report"), (0, 0, Exited(124)), (1, 0, Exited(0)), Fails),
-        ("SIGTERM before a slow flush", |l| interrupt_jobs(l, "slow-flush"), (50, 0, Exited(71)), (50, 50, Exited(0)), Fails),
-        ("SIGHUP for a reload", hangup, (0, 0, Exited(0)), (0, 0, Running), Fails),
+        ("SIGTERM before a slow flush", |l| interrupt_jobs(l, "slow-flush", 50), (50, 0, Exited(71)), (50, 50, Exited(0)), Fails),
+        ("SIGTERM in a job that outlasts its worker's timeout", |l| interrupt_jobs(l, "long-job-with-beats", 1), (1, 0, Exited(71)), (1, 1, Exited(0)), Fails),
+        ("SIGTERM in a migration", interrupt_migration, (0, 0, Exited(0)), (0, 1, Exited(0)), Fails),
+        ("SIGHUP for a reload", hangup, (1, 0, Exited(0)), (1, 0, Running), Fails),
         ("a long job that does not beat", |l| one_job(l, "long-job"), (1, 0, Exited(70)), (1, 1, Running), Fails),
-        ("a request during a migration", early_request, (0, 0, Running), (1, 0, Running), Recovers),
+        ("a worker returns an error", |l| one_job(l, "failing-job"), (1, 0, Exited(70)), (1, 0, Running), Fails),
+        ("a request during a migration", early_request, (0, 1, Running), (1, 1, Running), Recovers),
         ("a page is named `live`", page_named_like_a_probe, (0, 0, Running), (1, 0, Running), Stays),
-        ("the process is frozen between requests", frozen, (1, 0, Running), (1, 0, Running), Recovers),
         ("the memory stays nearly full", full_memory, (244, 0, Exited(70)), (244, 0, Running), Fails),
+        // We do worse only in that a probe fails for a moment afterwards.
+        ("a handler blocks the runtime", blocked_runtime, (1, 0, Running), (1, 0, Running), Recovers),
+        ("the process is frozen between requests", frozen, (1, 0, Running), (1, 0, Running), Recovers),
     ]
 };
 

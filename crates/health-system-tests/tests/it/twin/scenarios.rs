@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use health_testkit::cgroup::Cgroup;
-use health_testkit::harness::block_on;
+use health_testkit::harness::{block_on, until};
 use health_testkit::postgres;
 
 use super::service::{Launcher, Service, is_complete};
@@ -17,7 +17,7 @@ pub(super) type Traffic = Option<(Service, usize)>;
 pub(super) fn late_request(launcher: &Launcher) -> Traffic {
     let service = launcher.start();
     service.signal("TERM");
-    sleep(Duration::from_secs(2));
+    until("the shutdown", || !service.is_ready());
     one_request(service, "GET /page")
 }
 
@@ -35,9 +35,9 @@ pub(super) fn interrupt_endless(launcher: &Launcher, request: &str) -> Traffic {
     Some((service, 0))
 }
 
-pub(super) fn interrupt_jobs(launcher: &Launcher, part: &str) -> Traffic {
+pub(super) fn interrupt_jobs(launcher: &Launcher, part: &str, jobs: usize) -> Traffic {
     let service = launcher.start_with(part);
-    let accepted = service.load("POST /jobs", 1, 50);
+    let accepted = service.load("POST /jobs", 1, jobs);
     service.signal("TERM");
     Some((service, accepted))
 }
@@ -49,7 +49,7 @@ pub(super) fn one_job(launcher: &Launcher, part: &str) -> Traffic {
 pub(super) fn hangup(launcher: &Launcher) -> Traffic {
     let service = launcher.start_with("reload");
     service.signal("HUP");
-    Some((service, 0))
+    one_request(service, "GET /page")
 }
 
 pub(super) fn panic(launcher: &Launcher) -> Traffic {
@@ -68,9 +68,14 @@ pub(super) fn page_named_like_a_probe(launcher: &Launcher) -> Traffic {
 
 /// The port is open from the start, as under socket activation.
 pub(super) fn early_request(launcher: &Launcher) -> Traffic {
-    let service = launcher.spawn(Some("migration"), None);
-    let responses = service.request("GET /page").into();
-    Some((service.ready(), responses))
+    let service = launcher.spawn(Some("migration"), None).with_probes();
+    one_request(service, "GET /page")
+}
+
+pub(super) fn interrupt_migration(launcher: &Launcher) -> Traffic {
+    let service = launcher.spawn(Some("migration"), None).with_probes();
+    service.signal("TERM");
+    Some((service, 0))
 }
 
 pub(super) fn frozen(launcher: &Launcher) -> Traffic {
@@ -86,6 +91,7 @@ pub(super) fn frozen(launcher: &Launcher) -> Traffic {
 pub(super) fn overloaded_pool(launcher: &Launcher) -> Traffic {
     let service = launcher.start_on(block_on(postgres::start()));
     let responses = service.load("GET /query", 100, 3);
+    service.assert_toolkit_logs("the node is degraded");
     Some((service, responses))
 }
 
@@ -114,6 +120,7 @@ pub(super) fn stopped_database(launcher: &Launcher) -> Traffic {
 pub(super) fn full_memory(launcher: &Launcher) -> Traffic {
     let service = launcher.start().limit(Cgroup::for_process, 256 << 20)?;
     let responses = service.load("GET /allocate", 1, 244);
+    service.assert_toolkit_logs("memory of the cgroup");
     Some((service, responses))
 }
 

@@ -89,16 +89,24 @@ pub(super) struct Service {
 }
 
 impl Service {
-    /// Waits until the service is ready, and probes ours from then on.
-    pub(super) fn ready(mut self) -> Self {
-        until("readiness", || probe(&self.address) == Some(true));
+    fn ready(self) -> Self {
+        until("readiness", || self.is_ready());
+        self.with_probes()
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        probe(&self.address) == Some(true)
+    }
+
+    /// Probes our service from now on.
+    pub(super) fn with_probes(mut self) -> Self {
         if self.setup == Setup::ByHand {
             return self;
         }
+        let mut probes = vec![self.is_ready()];
         let (stop, stopped) = mpsc::channel();
         let address = self.address.clone();
         let prober = thread::Builder::new().spawn(move || {
-            let mut probes = vec![true];
             while stopped.recv_timeout(PROBE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 probes.extend(probe(&address));
             }
@@ -124,6 +132,13 @@ impl Service {
 
     pub(super) fn output(&self) -> String {
         self.example.output()
+    }
+
+    /// Waits until our service has logged `words`.
+    pub(super) fn assert_toolkit_logs(&self, words: &str) {
+        if self.setup == Setup::Toolkit {
+            self.example.wait_for(words);
+        }
     }
 
     /// Sends a request such as `GET /`, and waits until the response begins.
