@@ -10,7 +10,7 @@
 //! | source | a process is heard if | its silence grows if | its absence grows too |
 //! |---|---|---|---|
 //! | the store | its record has changed | its record is unchanged | yes |
-//! | the leader's summary | the leader does not list it as silent | the leader lists it as silent, and no heartbeat is recent | yes |
+//! | the leader's summary | the leader lists it as confirmed, and not as silent | the leader lists it as silent, and no heartbeat is recent | yes |
 //! | peers | it responds, or sends a query | its queries fail while the store is down and another peer responds | no |
 //!
 //! # States
@@ -30,6 +30,8 @@
 //!
 //! # Invariants
 //!
+//! - The summary confirms no process that is replaced, and a member does not hear an unconfirmed one. Otherwise each new
+//!   leader would revive the processes that crashed before it.
 //! - Only the store and the summary add and remove entries. A heartbeat from an unknown peer is ignored.
 //! - Freshness expires by the clock. The timers advance only when a source is merged, and a gap between two merges
 //!   counts as at most two of this member's intervals. So a member that is cut off soon has no fresh peers, but does
@@ -217,9 +219,9 @@ impl Entry {
         if heartbeat.beat > self.heartbeat.beat || is_outdated {
             self.heartbeat = heartbeat.clone();
         }
-        if !summary.is_silent {
+        if summary.is_confirmed && !summary.is_silent {
             self.hear(now);
-        } else if !has_recent_heartbeat {
+        } else if summary.is_silent && !has_recent_heartbeat {
             // The leader has already waited for the process to become silent.
             self.silence = self.silence.max(self.interval() * SILENT_INTERVALS) + elapsed;
             self.absence += elapsed;
@@ -335,8 +337,15 @@ impl MemberList {
         let elapsed = self.advance(now);
         self.listed_at = None;
         let mut before = std::mem::take(&mut self.others);
+        let lists_me = summary
+            .iter()
+            .any(|entry| entry.heartbeat.member.incarnation == self.me.incarnation);
         for summarized in summary {
             let id = summarized.heartbeat.member.member_id();
+            // A summary from before this process started cannot know that its predecessor was replaced.
+            if id.name == self.me.name && !lists_me {
+                continue;
+            }
             let mut entry = before
                 .remove(&id)
                 .unwrap_or_else(|| Entry::new(&summarized.heartbeat, self.interval, now));
@@ -387,9 +396,9 @@ impl MemberList {
 
     /// All members that are not gone, for the other members.
     pub(crate) fn summary(&self, me: Heartbeat, now: Duration) -> Vec<SummaryEntry> {
-        let others = self.listed().map(|(_, entry)| SummaryEntry {
+        let others = self.listed().map(|(id, entry)| SummaryEntry {
             heartbeat: entry.heartbeat.clone().summarize(),
-            is_confirmed: entry.is_confirmed,
+            is_confirmed: entry.is_confirmed && !self.is_replaced(id, entry),
             is_silent: entry.is_silent(),
             reaches_store: entry.may_reach_store(now),
         });
@@ -671,8 +680,11 @@ impl MemberList {
         if id.name == self.me.name && entry.heard_at.is_none() {
             return true;
         }
-        self.named(&id.name)
-            .any(|other| other.first_seen > entry.last_seen())
+        // One read can bring both the last heartbeat of a process and the first of its successor.
+        self.named(&id.name).any(|other| {
+            other.heartbeat.member.incarnation != id.incarnation
+                && other.first_seen >= entry.last_seen()
+        })
     }
 
     /// The other processes with this name.
@@ -992,6 +1004,38 @@ pub(crate) mod tests {
                 ("a listed", 0..20, |list, _| list.lists("a")),
             ],
         );
+    }
+
+    #[test]
+    fn a_summary_revives_no_replaced_process_and_hides_no_running_one() {
+        for (is_running, counts) in [(false, 0..0), (true, 4..20)] {
+            let mut leader = MemberList::new(id("leader"), SECOND);
+            let mut summary = Vec::new();
+            assert_timeline(
+                20,
+                |list, at, now| {
+                    // At 2 s this member and a second `b` appear. The summary reaches this member a second late.
+                    if at >= 2 {
+                        list.observe_summary(&summary, now);
+                    }
+                    let beat = if is_running { at } else { at.min(2) };
+                    let mut heartbeats = vec![namesake("a", beat), namesake("b", beat)];
+                    if at >= 2 {
+                        heartbeats.extend([heartbeat("a", at, true), heartbeat("b", at, true)]);
+                    }
+                    leader.observe_store(heartbeats, now);
+                    summary = leader.summary(heartbeat("leader", at, true), now);
+                },
+                &[
+                    ("first a counts", counts.clone(), |list, _| {
+                        list.last_known().any(|member| member.incarnation == "a2")
+                    }),
+                    ("first b counts beside the second", counts, |list, _| {
+                        list.last_known().filter(|member| member.id == "b").count() == 2
+                    }),
+                ],
+            );
+        }
     }
 
     #[test]

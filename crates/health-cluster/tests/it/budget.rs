@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use tracing::Level;
 
 use super::faulty_store::{Fault, FaultyStore};
-use super::node;
+use super::{crash, node};
 
 /// Long enough for a failure to be found, published and decided on.
 const DECISION_TIME: Duration = Duration::from_secs(5);
@@ -31,8 +31,20 @@ struct Replica {
 
 impl Replica {
     async fn join(name: &str, store: &FaultyStore, percent: u8) -> Self {
+        let replica = Self::join_with_lease(name, store, percent, crate::LEASE).await;
+        sleep(Duration::from_secs(1)).await;
+        replica
+    }
+
+    async fn join_with_lease(
+        name: &str,
+        store: &FaultyStore,
+        percent: u8,
+        lease: Duration,
+    ) -> Self {
         let health = node(name);
-        let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
+        let builder = crate::builder(&health).lease(lease);
+        let cluster = builder.join(store.clone()).await.unwrap();
         let fails = Arc::new(AtomicBool::new(false));
         let check = check_fn_with_state("db", fails.clone(), |fails| async move {
             !fails.load(Ordering::Relaxed)
@@ -41,7 +53,6 @@ impl Replica {
         health
             .register(check.within(Budget::new(f64::from(percent) / 100.0)))
             .unwrap();
-        sleep(Duration::from_secs(1)).await;
         Self {
             health,
             cluster,
@@ -338,4 +349,84 @@ async fn replicas_that_fail_liveness_restart_one_after_the_other_too() {
     assert!(permitted);
     let (_live, permitted) = permit(&b).await;
     assert!(!permitted, "the other one is about to restart");
+}
+
+/// Short enough for several leaders to crash before the first of them is silent.
+const SHORT_LEASE: Duration = Duration::from_millis(300);
+
+async fn join_with_short_leases(names: &[&str], store: &FaultyStore, percent: u8) -> Vec<Replica> {
+    let mut replicas = Vec::new();
+    for name in names {
+        replicas.push(Replica::join_with_lease(name, store, percent, SHORT_LEASE).await);
+        sleep(SHORT_LEASE).await;
+    }
+    sleep(DECISION_TIME).await;
+    replicas
+}
+
+/// Makes the check fail on the first `count` replicas. Returns how many replicas are unready at most, from then on.
+async fn most_unready(replicas: &[Replica], count: usize) -> usize {
+    for replica in &replicas[..count] {
+        replica.set_fails(true);
+        replica.health.run_now("db").await.unwrap();
+    }
+    let mut most = 0;
+    for _ in 0..150 {
+        sleep(Duration::from_millis(100)).await;
+        most = most.max(
+            replicas
+                .iter()
+                .filter(|replica| !replica.is_ready())
+                .count(),
+        );
+    }
+    most
+}
+
+/// The records of the dead processes make the leader write a summary.
+#[tokio::test(start_paused = true)]
+async fn replaced_processes_do_not_enlarge_the_budget() {
+    const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
+    for (restart_ms, uptime_ms) in [
+        (0, 50),
+        (0, 450),
+        (100, 200),
+        (100, 1100),
+        (400, 700),
+        (900, 50),
+        (900, 1700),
+    ] {
+        let store = FaultyStore::default();
+        let mut replicas = join_with_short_leases(&NAMES, &store, 50).await;
+        for _ in 0..6 {
+            let leader = loop {
+                match replicas
+                    .iter()
+                    .position(|replica| replica.cluster.is_leader())
+                {
+                    Some(leader) => break leader,
+                    None => sleep(Duration::from_millis(10)).await,
+                }
+            };
+            crash(&replicas[leader].health).await;
+            sleep(Duration::from_millis(restart_ms)).await;
+            replicas[leader] =
+                Replica::join_with_lease(NAMES[leader], &store, 50, SHORT_LEASE).await;
+            sleep(Duration::from_millis(uptime_ms)).await;
+        }
+        let unready = most_unready(&replicas, NAMES.len()).await;
+        assert_eq!(unready, 0, "restart {restart_ms} ms, uptime {uptime_ms} ms");
+        for replica in replicas {
+            replica.health.stop().await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn running_processes_of_one_name_all_count_for_the_budget() {
+    let names = ["a", "b", "c", "d", "a", "b", "c", "d", "e", "e", "e"];
+    let replicas = join_with_short_leases(&names, &FaultyStore::default(), 30).await;
+    // With one process fewer, the budget would be three.
+    assert_eq!(most_unready(&replicas, 4).await, 4);
+    assert_eq!(ready(&replicas)[..4], [false; 4]);
 }
