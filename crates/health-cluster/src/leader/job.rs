@@ -48,7 +48,7 @@ impl Job {
     /// |---|---|
     /// | succeeded | one period after the last one began |
     /// | failed: it returned an error, panicked, or exceeded its timeout | after a backoff of 1 minute, then 4, 16 and so on; no sooner than the attempt ran, and no later than a period. A new leader uses 1 minute once. |
-    /// | was lost to a crash, a lost lease, or a handover or shutdown that a failure caused | at once, twice; then after 15 minutes, after an hour, and after an hour or a period, whichever is longer |
+    /// | was lost to a crash, a lost lease, or a handover or shutdown that a failure caused | at once, twice; then after 1, 2, 4, 8 and 15 minutes; from the tenth loss, after 15 minutes or a period, whichever is longer |
     /// | was handed over for any other reason | at once, on the next leader |
     ///
     /// Only a success resets these counts. An overdue round runs once, however many periods were missed.

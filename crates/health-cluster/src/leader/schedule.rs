@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use crate::clock::millis;
 
 const MINUTE: Duration = Duration::from_secs(60);
-const HOUR: Duration = Duration::from_secs(3600);
 /// A job with a shorter period stores only the first attempt of a term, interruptions, and changes of its result.
 pub(crate) const MIN_STORED_PERIOD: Duration = MINUTE;
 /// A further loss pauses the job.
 const TOLERATED_LOSSES: u32 = 2;
+/// Longer than the 10 minutes after which the kubelet forgets the backoff of a container that has crashed.
+const LONG_PAUSE: Duration = Duration::from_secs(15 * 60);
 
 /// How an attempt has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,11 +101,14 @@ impl RoundRecord {
         match self.ending {
             Some(Ending::Succeeded) => period,
             Some(Ending::Failed) => period.min(self.backoff(epoch).max(self.run_time())),
-            Some(Ending::Lost) => match self.losses.saturating_sub(TOLERATED_LOSSES) {
-                0 => Duration::ZERO,
-                1 => MINUTE * 15,
-                2 => HOUR,
-                _ => HOUR.max(period),
+            Some(Ending::Lost) => match self.losses {
+                0..=TOLERATED_LOSSES => Duration::ZERO,
+                3 => MINUTE,
+                4 => MINUTE * 2,
+                5 => MINUTE * 4,
+                6 => MINUTE * 8,
+                7..=9 => LONG_PAUSE,
+                10.. => LONG_PAUSE.max(period),
             },
             Some(Ending::HandedOver) | None => Duration::ZERO,
         }
@@ -155,9 +159,10 @@ impl RoundRecord {
     /// Whether the next loss would pause the job. Such rounds take turns, so that one crash cannot pause two jobs.
     ///
     /// With a short period, the first of a series of crashes may not have been stored. Such a job takes turns one loss
-    /// earlier, because it would otherwise crash beside a round that has been counted in full.
+    /// earlier, because it would otherwise crash beside a round that has been counted in full. That does not apply after
+    /// a failed attempt, which its member has survived.
     pub(crate) fn needs_turn(&self, period: Duration) -> bool {
-        let unstored = u32::from(period < MIN_STORED_PERIOD);
+        let unstored = u32::from(period < MIN_STORED_PERIOD && !self.has_failed());
         self.losses >= TOLERATED_LOSSES - unstored
     }
 
@@ -177,6 +182,7 @@ impl RoundRecord {
 mod tests {
     use super::*;
 
+    const HOUR: Duration = Duration::from_secs(3600);
     const DAY: u64 = 86_400;
     const SAME_LEADER: u64 = 0;
     const NEW_LEADER: u64 = 1;
@@ -220,12 +226,8 @@ mod tests {
             ("error error ok error", DAY, 60, 60),
             ("lost", DAY, 0, 0),
             ("lost lost", DAY, 0, 0),
-            ("lost lost lost", 30, 900, 900),
-            ("lost lost lost", DAY, 900, 900),
-            ("lost lost lost lost", DAY, 3600, 3600),
-            ("lost lost lost lost lost", 30, 3600, 3600),
-            ("lost lost lost lost lost", DAY, DAY, DAY),
-            ("lost error lost handover lost", DAY, 900, 900),
+            ("lost lost lost", DAY, 60, 60),
+            ("lost error lost handover lost", DAY, 60, 60),
             ("lost lost ok lost lost", DAY, 0, 0),
             ("handover handover handover", DAY, 0, 0),
             ("lost lost lost handover", DAY, 0, 0),
@@ -240,13 +242,27 @@ mod tests {
     }
 
     #[test]
+    fn the_pause_after_a_loss_doubles_up_to_15_minutes_and_reaches_the_period_at_the_tenth() {
+        // In minutes, from the first loss on.
+        for (period, expected) in [
+            (MINUTE / 6, [0, 0, 1, 2, 4, 8, 15, 15, 15, 15, 15]),
+            (HOUR, [0, 0, 1, 2, 4, 8, 15, 15, 15, 60, 60]),
+        ] {
+            for (losses, minutes) in (1..).zip(expected) {
+                let pause = play(&"lost ".repeat(losses)).pause(period, NEW_LEADER);
+                assert_eq!(pause, MINUTE * minutes, "{losses} losses, {period:?}");
+            }
+        }
+    }
+
+    #[test]
     fn a_pause_counts_from_the_start_of_a_success_and_from_the_end_of_anything_else() {
         for (attempts, period, now, due_in) in [
             ("", 100, 0, 0),
             ("running", 100, 100_001, 0),
             ("ok", 100, 100_020, 80),
             ("error", 100, 100_020, 50),
-            ("lost lost lost", 100, 100_040, 890),
+            ("lost lost lost", 100, 100_040, 50),
             // The period has changed.
             ("ok", 30, 100_020, 10),
             // Many periods were missed.
@@ -276,8 +292,19 @@ mod tests {
             assert_eq!(record.needs_turn(MINUTE), needs_turn, "{attempts}");
             assert_eq!(record.failure.is_some(), is_failing, "{attempts}");
         }
-        assert!(play("lost").needs_turn(MINUTE / 2));
-        assert!(!play("lost ok handover").needs_turn(MINUTE / 2));
+        for (attempts, needs_turn) in [
+            ("lost", true),
+            ("lost handover", true),
+            ("lost error", false),
+            ("lost lost error", true),
+            ("lost ok handover", false),
+        ] {
+            assert_eq!(
+                play(attempts).needs_turn(MINUTE / 2),
+                needs_turn,
+                "{attempts}"
+            );
+        }
     }
 
     #[test]

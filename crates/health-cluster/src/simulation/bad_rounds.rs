@@ -2,6 +2,7 @@
 //!
 //! In each scenario, [`Service::run_for`] also asserts that an overdue round is reported.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,8 +22,12 @@ const HARMS: &[Harm] = &[
 ];
 /// The timeouts of the guilty job: one is shorter than that of the good job, and one is longer.
 const GUILTY_TIMEOUTS: [Duration; 2] = [Duration::from_secs(240), Duration::from_secs(360)];
-/// The time for restarts, elections and the rounds themselves. It is shorter than any pause.
+/// The time for restarts, elections and the rounds themselves.
 const RECOVERY: Duration = Duration::from_secs(600);
+/// The longest pause before the tenth loss.
+const MAX_PAUSE: Duration = Duration::from_secs(15 * 60);
+/// How often a job may harm a member in its first hour: at least until it is paused, and at most ten times.
+const HARMS_IN_AN_HOUR: RangeInclusive<usize> = 3..=10;
 /// Limits the soak, because each run simulates about an hour.
 const MAX_SEEDS: usize = 300;
 
@@ -61,17 +66,28 @@ async fn harm_for_an_hour(world: Arc<World>, seed: u64) {
     let guilty = guilty_job(PERIODS[case % 3], GUILTY_TIMEOUTS[case % 2], harm);
     let good = good_job(world.choose(&PERIODS));
     let service = Service::start(&world, seed, &[good, guilty], Faults::default);
-    while world.begin.elapsed() < HOUR {
+    assert_contained_for_an_hour(&service, &good).await;
+}
+
+/// Asserts that the guilty job is slowed down and reported, and that the `good` job is neither paused nor held up.
+async fn assert_contained_for_an_hour(service: &Service, good: &JobSpec) {
+    let end = Instant::now() + HOUR;
+    while Instant::now() < end {
         let time = Instant::now();
         service.run_for(RECOVERY).await;
         assert!(
-            is_up_to_date(&service, &good, time),
+            is_up_to_date(service, good, time),
             "the good job is held up; {}",
             service.describe()
         );
     }
+    assert!(
+        !service.was_paused(good),
+        "the good job was paused; {}",
+        service.describe()
+    );
     let harms = service.events().len();
-    assert!((3..=5).contains(&harms), "{}", service.describe());
+    assert!(HARMS_IN_AN_HOUR.contains(&harms), "{}", service.describe());
     assert!(!service.is_healthy(), "{}", service.describe());
 }
 
@@ -86,11 +102,7 @@ async fn crash_in_the_middle_of_a_term(world: Arc<World>, seed: u64) {
     service.repair();
     service.run_for(MINUTE * 5).await;
     service.damage();
-    service.run_for(HOUR).await;
-    assert!(service.events().len() <= 5, "{}", service.describe());
-    let successes = service.history(&good).successes;
-    let longest_gap = successes.windows(2).map(|pair| pair[1] - pair[0]).max();
-    assert!(longest_gap < Some(MINUTE * 15), "{}", service.describe());
+    assert_contained_for_an_hour(&service, &good).await;
 }
 
 /// Everything fails for half an hour, and then nothing does. Returns what happened to the members.
@@ -119,9 +131,9 @@ async fn recover(world: Arc<World>, seed: u64) -> Vec<Event> {
     service.repair();
     let has_recovered = |job| is_up_to_date(&service, job, faults_end);
     while !(jobs.iter().all(has_recovered) && service.is_healthy()) {
-        // The faults are too short to cause a pause of more than an hour.
+        // The faults are too short to cause a tenth loss.
         assert!(
-            faults_end.elapsed() <= HOUR + RECOVERY,
+            faults_end.elapsed() <= MAX_PAUSE + RECOVERY,
             "the jobs have not recovered; {}",
             service.describe()
         );
@@ -158,7 +170,7 @@ async fn interrupt_each_round(world: Arc<World>, seed: u64) {
 }
 
 #[test]
-fn a_guilty_job_harms_at_most_five_members_in_an_hour_and_a_good_job_keeps_succeeding() {
+fn a_guilty_job_harms_at_most_ten_members_in_an_hour_and_a_good_job_keeps_succeeding() {
     // With seed 34, the member fails after the guilty round has ended, when the good round is next in turn.
     for seed in seeds(12).take(MAX_SEEDS).chain([34]) {
         World::run(seed, |world| harm_for_an_hour(world, seed));

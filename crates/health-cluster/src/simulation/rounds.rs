@@ -15,7 +15,7 @@ const LEASE: Duration = Duration::from_secs(4);
 const PERIOD: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// The faults are too short to cause a longer pause than this.
-const FIRST_PAUSE: Duration = Duration::from_secs(15 * 60);
+const MAX_PAUSE: Duration = Duration::from_secs(8 * 60);
 /// The faults end after this many seconds.
 const FAULTS: u32 = 200;
 const KEY: &str = "job/import";
@@ -118,7 +118,7 @@ async fn run(world: Arc<World>, seed: u64) -> usize {
         }
     }
     // Lost attempts may have paused the job.
-    let deadline = world.begin + calm + FIRST_PAUSE;
+    let deadline = world.begin + calm + MAX_PAUSE;
     while !was_called_within(&calls, PERIOD + TIMEOUT) {
         assert!(Instant::now() <= deadline, "seed {seed}: the job stopped");
         sleep(SECOND).await;

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::world::{Faults, SECOND, World};
 use crate::leader::context::NAME;
+use crate::leader::schedule::RoundRecord;
 use crate::{Cluster, Job, Round};
 
 pub(super) const MINUTE: Duration = Duration::from_secs(60);
@@ -193,6 +194,15 @@ impl Service {
 
     pub(super) fn history(&self, job: &JobSpec) -> History {
         self.state().histories.entry(job.name).or_default().clone()
+    }
+
+    /// Whether any record of the job has had a pause after a loss. A short pause leaves no gap that a test could notice.
+    pub(super) fn was_paused(&self, job: &JobSpec) -> bool {
+        let records = self.world.writes(&format!("job/{}", job.name));
+        records.iter().any(|record| {
+            let record: RoundRecord = serde_json::from_slice(record).unwrap();
+            record.was_interrupted() && !record.pause(job.period, record.epoch).is_zero()
+        })
     }
 
     /// Whether a member is running, and the check `cluster` is healthy on all running members.

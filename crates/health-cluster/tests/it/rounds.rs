@@ -172,7 +172,7 @@ async fn a_failed_round_is_repeated_with_backoff_and_is_reported_until_it_succee
 
 #[tokio::test(start_paused = true)]
 async fn the_third_loss_pauses_a_job_and_a_planned_handover_is_no_loss() {
-    const PAUSED: &str = "a@0 b@1 c@2 d@18";
+    const PAUSED: &str = "a@0 b@1 c@2 d@4";
     const REPEATED: &str = "a@0 b@1 c@2 d@3";
     for (event, starts) in [
         ("crash", PAUSED),
@@ -207,7 +207,7 @@ async fn the_third_loss_pauses_a_job_and_a_planned_handover_is_no_loss() {
             former.push(db);
             leader = next;
         }
-        fleet.at_minute(10).await;
+        fleet.at_minute(4).await;
         let message = leader.check_state("cluster").unwrap().message().to_owned();
         let is_reported = message.contains("`import` was interrupted 3 times");
         assert_eq!(is_reported, starts == PAUSED, "{event}: {message}");
@@ -215,6 +215,29 @@ async fn the_third_loss_pauses_a_job_and_a_planned_handover_is_no_loss() {
         assert_eq!(fleet.starts(), starts, "{event}");
         assert_healthy(&leader);
         leader.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_frequent_job_resumes_soon_after_a_brownout_of_the_store() {
+    // The length of the brownout, and the longest wait after it, in minutes.
+    for (brownout, wait) in [(5, 2), (10, 3), (30, 12)] {
+        let fleet = Fleet::new(Plan::Succeed);
+        let _member = fleet.join("a", SECOND * 10).await;
+        while fleet.begin.elapsed() < MINUTE * brownout {
+            sleep(SECOND * 40).await;
+            fleet.store.set(Fault::Unavailable);
+            sleep(SECOND * 20).await;
+            fleet.store.set(Fault::None);
+        }
+        assert!(!fleet.has_succeeded.load(Ordering::Relaxed));
+        // The member must first lead again, and a round takes two minutes.
+        sleep(MINUTE * wait + SECOND * 150).await;
+        assert!(
+            fleet.has_succeeded.load(Ordering::Relaxed),
+            "{}",
+            fleet.starts()
+        );
     }
 }
 
