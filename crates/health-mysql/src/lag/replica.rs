@@ -15,6 +15,9 @@ use super::transactions::{Gtids, Transactions};
 use crate::connection::ConnectionSource;
 use crate::replication::Channel;
 
+const SHARED_DOMAIN: &str = "it and its primary follow each other and are writable in one GTID domain; \
+    give them distinct values of gtid_domain_id, or set read_only on the replica";
+
 /// A lag source for one replication channel of a replica. It compares global transaction ids (GTIDs), so it writes
 /// nothing and needs no table.
 ///
@@ -77,6 +80,9 @@ impl MysqlReplica {
 
     /// Declares that the service writes to the primary although it follows a third server, as in a
     /// pair of primaries. The lag behind this primary then counts as proven.
+    ///
+    /// Two writable MariaDB servers that follow each other also need distinct values of `gtid_domain_id`. Otherwise the
+    /// lag is only a lower bound, with or without this option.
     pub fn multi_primary(mut self) -> Self {
         self.is_multi_primary = true;
         self
@@ -138,7 +144,8 @@ impl MysqlReplica {
         }
         let applied = Gtids::query(&self.replica, &replica.version).await?;
         let written = query_leader(&self.name, Gtids::query(source, &primary.version)).await?;
-        let Some((applied, written)) = applied.zip(written) else {
+        let are_comparable = !replica.shares_domain_with(primary);
+        let Some((applied, written)) = applied.zip(written).filter(|_| are_comparable) else {
             check_follows(channel, primary)?;
             return Ok(sample_without_positions(channel));
         };
@@ -181,6 +188,7 @@ impl LagSource for MysqlReplica {
             return Ok(Readings::inactive());
         }
         let channel = replica.channel(self.channel.as_deref())?;
+        let mut remark = None;
         let (mut sample, upstream) = match &self.primary {
             Some(source) => {
                 let mut primary = query_leader(&self.name, Server::query(source)).await?;
@@ -191,6 +199,9 @@ impl LagSource for MysqlReplica {
                 let sample = self
                     .sample_with_primary(&replica, channel, &primary, source)
                     .await?;
+                remark = replica
+                    .shares_domain_with(&primary)
+                    .then_some(SHARED_DOMAIN);
                 let upstream = primary
                     .upstream(&replica)
                     .filter(|_| !self.is_multi_primary);
@@ -205,7 +216,10 @@ impl LagSource for MysqlReplica {
             let others = replica.other_primaries(channel);
             sample = sample.reported_lag(table.age(&self.replica, &others).await?);
         }
-        Ok(readings.follower(reading(&self.name, Ok(sample), channel, upstream.as_ref())))
+        let mut reading = reading(&self.name, Ok(sample), channel, upstream.as_ref());
+        // The cause of a lag is more urgent.
+        reading.remark = reading.remark.or(remark.map(str::to_owned));
+        Ok(readings.follower(reading))
     }
 }
 

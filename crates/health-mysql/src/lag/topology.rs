@@ -16,12 +16,15 @@ pub(super) struct Server {
     pub(super) version: String,
     pub(super) is_writable: bool,
     pub(super) has_binlog: bool,
+    /// The `gtid_domain_id`, which only MariaDB has.
+    pub(super) domain: Option<u32>,
     pub(super) channels: Vec<Channel>,
 }
 
 impl Server {
+    /// Only MariaDB executes the comment.
     const SQL: &str = "SELECT @@global.read_only, @@global.server_id, @@global.log_bin, @@version, \
-        CONCAT(@@global.hostname, ':', @@global.port)";
+        CONCAT(@@global.hostname, ':', @@global.port) /*M! , @@global.gtid_domain_id */";
 
     pub(super) async fn query(source: &ConnectionSource) -> Result<Self, SourceError> {
         Self::read(source, false).await.map_err(source_error)
@@ -45,6 +48,7 @@ impl Server {
             id: row.value(1)?,
             address: row.value(4)?,
             has_binlog: !row.is_off(2)?,
+            domain: row.value(5).ok(),
             channels: Channel::query(source, &version, deadline).await?,
             version,
         })
@@ -79,6 +83,17 @@ impl Server {
         channels
             .filter(|channel| channel.primary_id != replica.id)
             .min_by_key(|channel| channel.runs())
+    }
+
+    /// Whether this replica and `primary` follow each other, and may both write in one domain. The sequence numbers of
+    /// the replica's own transactions would then pass for progress.
+    pub(super) fn shares_domain_with(&self, primary: &Self) -> bool {
+        let mut channels = primary.channels.iter();
+        self.is_writable
+            && primary.is_writable
+            && self.domain.is_some()
+            && self.domain == primary.domain
+            && channels.any(|channel| channel.primary_id == self.id)
     }
 
     pub(super) fn check_is_not(&self, primary: &Self) -> Result<(), SourceError> {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_core::Health;
-use health_lag::{LagMonitor, Position};
+use health_lag::{Evidence, LagMonitor, Position};
 use health_mysql::lag::{MysqlReplica, write_position};
 use health_testkit::lag::Polled;
 use health_testkit::mysql::{admin, start_with};
@@ -126,10 +126,53 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
         assert_eq!(Position::new(sample.applied, sample.epoch), written);
     }
 
-    // Two primaries that follow each other are not a cascade.
+    // Two primaries that follow each other are not a cascade, but need distinct domains for a proof.
     follow(&second, &first, "").await;
-    by_gtid(&first, &second)
-        .sample("a proof", |sample| !sample.unproven && sample.behind() == 0)
+    let ring = by_gtid(&first, &second);
+    assert!(ring.remarked("gtid_domain_id").await.unproven);
+    for change in [
+        "SET GLOBAL read_only = 1",
+        "SET GLOBAL read_only = 0, GLOBAL gtid_domain_id = 1",
+    ] {
+        on(&first, change).await;
+        ring.sample("a proof", |sample| !sample.unproven && sample.behind() == 0)
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn the_busier_of_two_primaries_in_one_domain_is_not_caught_up() {
+    let (quiet, busy) = pair().await;
+    follow(&quiet, &busy, "").await;
+    load(&mut admin(busy.port).await, 20).await;
+    let delay = "STOP SLAVE; CHANGE MASTER TO master_use_gtid = slave_pos, master_delay = 3600; START SLAVE";
+    on(&busy, delay).await;
+    on(&quiet, "CREATE DATABASE late").await;
+    let written = write_position(root(&quiet)).await.unwrap();
+    load(&mut admin(busy.port).await, 20).await;
+
+    let source = || MysqlReplica::new("r", root(&busy)).primary(root(&quiet));
+    for source in [source(), source().multi_primary()] {
+        let health = Health::new();
+        let monitor = LagMonitor::new(&health).unwrap();
+        let mut polls = monitor.poll("p", source).start().unwrap();
+        health.start().unwrap();
+        let follower = monitor.follower("r").unwrap();
+        while follower.status().unwrap().samples < 2 {
+            polls.next().await.unwrap();
+        }
+        let status = follower.status().unwrap();
+        assert_eq!(status.evidence, Some(Evidence::Unprovable), "{status}");
+        let read = follower.wait_for(written, Duration::from_secs(1)).await;
+        assert!(read.is_err(), "{status}");
+        assert!(monitor.followers_within(Duration::from_secs(60)).is_err());
+        health.stop().await;
+    }
+    // The lag that the server reports still raises alerts.
+    by_gtid(&busy, &quiet)
+        .sample("the delay", |sample| {
+            sample.reported_lag > Some(Duration::ZERO)
+        })
         .await;
 }
 
