@@ -62,7 +62,8 @@ const SYNCHRONISING: &str = "the replica is being sent the whole data set";
 ///
 /// A replica acknowledges once a second, so its lag is up to a second old; [`RedisReplica`] reads the
 /// present one. The primary lists only connected replicas, so the source is told how many there should be.
-/// A replica counts once it has received the whole data set, so adding one raises no alert.
+/// A replica counts once it has loaded the whole data set and has acknowledged a position. So an additional one raises no
+/// alert, and a required one is missing during each full copy.
 ///
 /// # Examples
 ///
@@ -287,7 +288,9 @@ fn replicas(info: &InfoDict) -> Result<Readings, SourceError> {
     let mut readings = Readings::new().leader(primary.offset, primary.replication_id);
     for line in lines {
         let reading = connected_replica(&line, primary).ok_or_else(unexpected_answer)?;
-        if line.contains("state=online") {
+        // A replica is online while it still loads a full copy, but has acknowledged nothing then.
+        let is_loading = primary.offset > 0 && line.contains(",offset=0,");
+        if line.contains("state=online") && !is_loading {
             readings = readings.follower(reading);
         }
     }
@@ -307,19 +310,15 @@ fn connected_replica(line: &str, primary: StreamPosition) -> Option<FollowerRead
     let acknowledged: u64 = fields.get("offset")?.parse().ok()?;
     let silent: u64 = fields.get("lag")?.parse().ok()?;
     let overdue = Duration::from_secs(silent.saturating_sub(ACKNOWLEDGEMENT_SECONDS));
-    let sample = if acknowledged == 0 && primary.offset > 0 {
-        Err(SourceError::new("the replica has acknowledged nothing yet"))
-    } else {
-        Ok(Sample::new(primary.offset, acknowledged)
-            .epoch(primary.replication_id)
-            .reported_lag(overdue))
-    };
+    let sample = Sample::new(primary.offset, acknowledged)
+        .epoch(primary.replication_id)
+        .reported_lag(overdue);
     let name = if ip.contains(':') {
         format!("[{ip}]:{port}")
     } else {
         format!("{ip}:{port}")
     };
-    let reading = FollowerReading::new(name, sample).detail("state", state);
+    let reading = FollowerReading::new(name, Ok(sample)).detail("state", state);
     if overdue.is_zero() {
         return Some(reading);
     }
@@ -418,9 +417,9 @@ mod tests {
                 "90/100 of 7",
             ),
             (
-                "ip=::1,port=2,state=online,offset=0,lag=0",
+                "ip=::1,port=2,state=online,offset=100,lag=0",
                 "[::1]:2",
-                "the replica has acknowledged nothing yet",
+                "100/100 of 7",
             ),
         ] {
             let readings = replicas(&info(&format!("{primary}slave0:{line}"))).unwrap();
@@ -432,9 +431,16 @@ mod tests {
                 (name, expected)
             );
         }
-        let joining = "slave0:ip=::1,port=2,state=wait_bgsave,offset=0,lag=0,type=rdb-channel";
-        let readings = replicas(&info(&format!("{primary}{joining}"))).unwrap();
-        assert!(readings.followers().is_empty(), "{readings:?}");
+        for (state, primary_offset, listed) in
+            [("wait_bgsave", 0, 0), ("online", 100, 0), ("online", 0, 1)]
+        {
+            let lines = format!(
+                "role:master\r\nconnected_slaves:1\r\nmaster_repl_offset:{primary_offset}\r\n\
+                 slave0:ip=::1,port=2,state={state},offset=0,lag=0,type=rdb-channel"
+            );
+            let readings = replicas(&info(&lines)).unwrap();
+            assert_eq!(readings.followers().len(), listed, "{lines}");
+        }
         for (lines, words) in [
             (
                 format!("{primary}slave0:ip=a,port=1"),

@@ -1,11 +1,14 @@
 //! Replication lag of a primary and its replica: loaded, suspended, cut off, killed, failed over.
 
+use std::time::Duration;
+
 use health_lag::{LagSource, Position, Sample};
 use health_redis::lag::{RedisPrimary, RedisReplica, write_position};
 use health_testkit::lag::{HANGS, MISSING, Pager, Polled, Routed};
 use health_testkit::server::Server;
 use redis::Client;
 use redis::aio::MultiplexedConnection;
+use tokio::time::sleep;
 
 use crate::{connection, execute, start, start_replica, url};
 
@@ -82,6 +85,50 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     replica.restart();
     by_primary.caught_up().await;
     by_both.caught_up().await;
+}
+
+#[tokio::test]
+async fn a_replica_in_a_loop_of_full_copies_is_missing_throughout() {
+    let primary = start(&["--repl-backlog-size", "16384"]);
+    let replica = start_replica(&primary);
+    let mut on_primary = connection(&primary).await;
+    let mut on_replica = connection(&replica).await;
+    let by_primary = by_primary(&primary, &replica);
+    load(&mut on_primary, 1_000).await;
+    by_primary
+        .sample("a position", |sample| sample.applied > 0)
+        .await;
+    let mut pager = Pager::start(RedisPrimary::new(client(&primary), 1));
+    pager.check_says("healthy").await;
+
+    // Loading a copy takes the replica 3 s, in which the primary lists it as online.
+    let () = execute(&mut on_replica, "CONFIG SET key-load-delay 3000000").await;
+    // The write does not fit into the backlog, so the replica needs a full copy.
+    let mut overrun = redis::pipe();
+    overrun.cmd("CLIENT").arg(&["KILL", "TYPE", "replica"]);
+    for _ in 0..10 {
+        overrun.set("load", "x".repeat(100_000));
+    }
+    let copy_again = async {
+        loop {
+            overrun.exec_async(&mut on_primary).await.unwrap();
+            loop {
+                let info: String = execute(&mut on_primary, "INFO replication").await;
+                if info.contains("state=online,offset=0,") {
+                    break;
+                }
+                sleep(Duration::from_millis(20)).await;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::select! {
+        _ = pager.receives(&["db1 too_few_followers firing"]) => {}
+        () = copy_again => {}
+    }
+    pager.assert_quiet();
+    pager.receives(&["db1 too_few_followers recovered"]).await;
+    by_primary.caught_up().await;
 }
 
 #[tokio::test]
