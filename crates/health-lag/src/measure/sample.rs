@@ -185,8 +185,8 @@ impl Sample {
         self
     }
 
-    /// Sets whether the follower is still copying data from before its position. That raises no alert, but the lag is
-    /// not proven, and `wait_for` waits.
+    /// Sets whether the follower is still copying data from before its position. That raises no alert, but the check
+    /// is degraded, the lag is not proven, and `wait_for` waits.
     #[doc(hidden)]
     pub fn copying(mut self, is_copying: bool) -> Self {
         self.copying = is_copying;
@@ -228,7 +228,7 @@ pub enum Evidence {
     /// The follower has not yet reached the first position that the monitor saw on the leader, and the server reports
     /// no plausible lag.
     Incomplete,
-    /// The follower is still copying older data, like a new subscriber of PostgreSQL.
+    /// The follower is still copying older data, like a new subscriber of PostgreSQL. The check is degraded meanwhile.
     Copying,
     /// The source [cannot prove](Sample::unproven()) the lag, however long it is polled.
     Unprovable,

@@ -88,7 +88,11 @@ pub(crate) fn health_status(status: &FollowerStatus) -> Status {
     if status.lag.is_none() || status.level == Level::Critical || is_broken {
         return Status::Unhealthy;
     }
-    let unknown = status.evidence == Some(Evidence::Incomplete) || status.is_stale();
+    let lacks_evidence = matches!(
+        status.evidence,
+        Some(Evidence::Incomplete | Evidence::Copying)
+    );
+    let unknown = lacks_evidence || status.is_stale();
     if status.level == Level::Warning || unknown || !status.conditions.is_empty() {
         return Status::Degraded;
     }

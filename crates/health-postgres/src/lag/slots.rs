@@ -44,8 +44,9 @@ const SQL: &str = concat!(
 /// so only their lag counts. [Limits on the backlog](health_lag::LagOptions::warning_backlog) apply to the
 /// retained bytes.
 ///
-/// While a subscriber copies a table, no subscriber of that database is proven: the primary does not know which
-/// subscription a copy belongs to.
+/// While a subscriber copies a table, the check is degraded, because a copy that keeps failing looks like one that
+/// takes long. No subscriber of that database is proven meanwhile: the primary does not know which subscription a copy
+/// belongs to.
 ///
 /// The server retains the log for a slot without a consumer; a remark says how much. A slot that has lost its log has
 /// no data. A slot that is dropped, or lost in a failover, raises an alert if fewer slots remain than are required, or

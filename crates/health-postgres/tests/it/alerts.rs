@@ -137,6 +137,24 @@ async fn a_source_that_has_never_worked_rings_with_its_error() {
     end(primary);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_alert_for_a_dead_primary_names_it_and_leaves_no_gap_if_the_standby_never_returns() {
+    let mut primary = start().await;
+    let mut standby = start_standby(&primary);
+    let mut pager = by_primary(&primary);
+    pager.check_says("healthy").await;
+    primary.kill();
+    let messages = pager.receives(&["walreceiver no_data firing"]).await;
+    let cause = "(db1, the primary of walreceiver: postgres is not accepting connections";
+    assert!(messages[0].contains(cause), "{messages:?}");
+
+    standby.kill();
+    primary.restart();
+    let missing = ["db1 too_few_followers firing", "walreceiver no_data ended"];
+    pager.receives(&missing).await;
+    end(primary);
+}
+
 #[tokio::test]
 async fn the_check_and_the_log_name_the_server_that_has_the_problem() {
     let log = Log::default();

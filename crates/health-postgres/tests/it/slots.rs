@@ -1,21 +1,65 @@
-//! Replication slots: one that is consumed, one without a consumer, one that loses its log.
+//! Replication slots: one that is consumed, one without a consumer, one that loses its log, one whose copy fails.
 
 use health_postgres::lag::PostgresSlots;
-use health_testkit::harness::WAIT_LIMIT;
-use health_testkit::lag::Routed;
+use health_testkit::harness::{WAIT_LIMIT, until_async};
+use health_testkit::lag::{Pager, Routed};
 use health_testkit::postgres::{admin, admin_address, end, start};
+use health_testkit::server::Server;
 use tokio::time::Instant;
 
 use crate::lag::{WatchedSource, reading, sample, write};
-use crate::run;
+use crate::{run, set};
 
-#[tokio::test]
-async fn a_slot_retains_the_log_until_it_is_consumed_lost_or_dropped() {
+async fn start_with_logical_log() -> Server {
     let mut server = start().await;
     let logical = "ALTER SYSTEM SET wal_level = 'logical'";
     run(&admin(server.port).await, logical).await;
     server.kill();
     server.restart();
+    server
+}
+
+#[tokio::test]
+async fn a_subscription_is_degraded_until_it_has_copied_its_tables() {
+    let publisher = start_with_logical_log().await;
+    let subscriber = start().await;
+    let on_publisher = admin(publisher.port).await;
+    let on_subscriber = admin(subscriber.port).await;
+    set(&on_subscriber, "wal_retrieve_retry_interval", "1s").await;
+    let table = "CREATE TABLE orders (id int PRIMARY KEY)";
+    let publish = "INSERT INTO orders SELECT generate_series(1, 100); CREATE PUBLICATION shop FOR TABLE orders";
+    run(&on_publisher, &format!("{table}; {publish}")).await;
+    // This row makes each copy fail.
+    run(
+        &on_subscriber,
+        &format!("{table}; INSERT INTO orders VALUES (1)"),
+    )
+    .await;
+    let address = admin_address(publisher.port);
+    let subscribe = format!("CREATE SUBSCRIPTION shop CONNECTION '{address}' PUBLICATION shop");
+    run(&on_subscriber, &subscribe).await;
+    let failed_copies = || subscriber.log().matches("duplicate key").count();
+    until_async("two failed copies", || failed_copies() >= 2).await;
+
+    let pager = Pager::start(PostgresSlots::connect(&address, 1).unwrap());
+    let copying = "degraded: shop: 0 positions behind, lag not known yet (a subscriber of its database is copying a table)";
+    pager.check_says(copying).await;
+    let before = failed_copies();
+    until_async("more failed copies", || failed_copies() >= before + 2).await;
+    pager.check_says(copying).await;
+
+    run(&on_subscriber, "DELETE FROM orders").await;
+    pager.check_says("healthy: shop: caught up").await;
+    let rows = on_subscriber.query("SELECT id FROM orders", &[]).await;
+    assert_eq!(rows.unwrap().len(), 100);
+    pager.assert_quiet();
+    end(subscriber);
+    end(publisher);
+}
+
+#[tokio::test]
+async fn a_slot_retains_the_log_until_it_is_consumed_lost_or_dropped() {
+    let server = start_with_logical_log().await;
     let admin = admin(server.port).await;
     let source = || PostgresSlots::connect(&admin_address(server.port), 0).unwrap();
     let mut all = WatchedSource::start(source());

@@ -272,11 +272,21 @@ impl PolledFollowers {
     /// Reports a failed poll to all followers.
     pub(super) fn fail(&self, error: &SourceError) -> BTreeMap<String, FollowerReading> {
         let known = self.known.iter().map(|(name, known)| {
-            known.follower.push_error(error);
+            known.follower.push_error(&self.name_server(error, name));
             let reading = FollowerReading::new(name.clone(), Err(error.clone()));
             (name.clone(), reading)
         });
         known.collect()
+    }
+
+    /// The error of a poll, as the status and the alert of `follower` show it. A source of several followers queries only
+    /// their leader, so the message names that server.
+    fn name_server(&self, error: &SourceError, follower: &str) -> SourceError {
+        if self.single.is_some() {
+            return error.clone();
+        }
+        let leader = &self.leader;
+        SourceError::new(format!("{leader}, the primary of {follower}: {error}"))
     }
 
     /// Records in `state` whether followers are missing, and updates the alert. They may be missing for as long as a
