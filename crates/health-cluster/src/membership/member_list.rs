@@ -113,6 +113,7 @@ struct QueryFailure {
 #[serde(default)]
 pub(crate) struct SummaryEntry {
     pub(crate) heartbeat: Heartbeat,
+    /// Whether the leader has seen the process run, and has not seen it replaced.
     is_confirmed: bool,
     is_silent: bool,
     reaches_store: bool,
@@ -197,7 +198,8 @@ impl Entry {
 
     /// Merges the record in the store, `elapsed` after the last update of the list.
     fn merge_record(&mut self, heartbeat: Heartbeat, elapsed: Duration, now: Duration) {
-        if heartbeat.beat == self.stored_beat {
+        // A summary may have a later beat than the record, because queries of peers increase it too.
+        if heartbeat.beat <= self.stored_beat {
             let elapsed = elapsed.min(now.saturating_sub(self.first_seen));
             self.silence += elapsed;
             self.absence += elapsed;
@@ -633,7 +635,7 @@ impl MemberList {
 
     /// Whether another running process uses the name of this member.
     pub(crate) fn has_duplicate(&self) -> bool {
-        // A summary lists the former process of this member until that is silent.
+        // The leader may take the former process of this member for running until that is silent.
         self.named(&self.me.name).any(|entry| {
             let overlap = self.longest_interval() * (SILENT_INTERVALS + FRESH_INTERVALS);
             !entry.is_silent() && entry.last_seen() > entry.first_seen + overlap
@@ -680,10 +682,13 @@ impl MemberList {
         if id.name == self.me.name && entry.heard_at.is_none() {
             return true;
         }
-        // One read can bring both the last heartbeat of a process and the first of its successor.
         self.named(&id.name).any(|other| {
-            other.heartbeat.member.incarnation != id.incarnation
-                && other.first_seen >= entry.last_seen()
+            // One read can bring both the last heartbeat of a process and the first of its successor. A record that is
+            // not confirmed may be that of a predecessor instead.
+            let is_successor =
+                other.is_confirmed && other.heartbeat.member.incarnation != id.incarnation;
+            other.first_seen > entry.last_seen()
+                || is_successor && other.first_seen == entry.last_seen()
         })
     }
 
@@ -1035,6 +1040,28 @@ pub(crate) mod tests {
                     }),
                 ],
             );
+        }
+    }
+
+    #[test]
+    fn a_read_of_the_store_after_a_summary_revives_no_process() {
+        // The summary omits the first `b` because it is gone, or has a later beat of it than the store.
+        for summarized in [vec![], vec![namesake("b", 9)]] {
+            let mut leader = MemberList::new(id("leader"), SECOND);
+            let mut list = member_list();
+            for at in 0..3 {
+                let mut heartbeats = summarized.clone();
+                heartbeats.push(heartbeat("b", at, true));
+                leader.observe_store(heartbeats, SECOND * at);
+                let summary = leader.summary(heartbeat("leader", at, true), SECOND * at);
+                list.observe_summary(&summary, SECOND * at);
+            }
+            let now = SECOND * 3;
+            list.observe_store(vec![namesake("b", 8), heartbeat("b", 3, true)], now);
+            let observed = list.observed(Source::Store, now);
+            let fresh = observed.iter().filter(|other| other.is_fresh);
+            let fresh: Vec<_> = fresh.map(|other| &other.member.incarnation).collect();
+            assert_eq!(fresh, ["b"], "{summarized:?}");
         }
     }
 
