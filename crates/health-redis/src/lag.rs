@@ -289,7 +289,11 @@ fn replicas(info: &InfoDict) -> Result<Readings, SourceError> {
     for line in lines {
         let reading = connected_replica(&line, primary).ok_or_else(unexpected_answer)?;
         // A replica is online while it still loads a full copy, but has acknowledged nothing then.
-        let is_loading = primary.offset > 0 && line.contains(",offset=0,");
+        let is_loading = primary.offset > 0
+            && reading
+                .sample
+                .as_ref()
+                .is_ok_and(|sample| sample.applied == 0);
         if line.contains("state=online") && !is_loading {
             readings = readings.follower(reading);
         }

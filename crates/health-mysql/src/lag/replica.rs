@@ -142,10 +142,13 @@ impl MysqlReplica {
             let error = SourceError::new("the primary writes no binary log");
             return Err(error.of_leader().permanent(true));
         }
+        if replica.shares_domain_with(primary) {
+            check_follows(channel, primary)?;
+            return Ok(sample_without_positions(channel));
+        }
         let applied = Gtids::query(&self.replica, &replica.version).await?;
         let written = query_leader(&self.name, Gtids::query(source, &primary.version)).await?;
-        let are_comparable = !replica.shares_domain_with(primary);
-        let Some((applied, written)) = applied.zip(written).filter(|_| are_comparable) else {
+        let Some((applied, written)) = applied.zip(written) else {
             check_follows(channel, primary)?;
             return Ok(sample_without_positions(channel));
         };

@@ -5,7 +5,7 @@ use health_lag::SourceError;
 
 use super::query::{deadline, source_error};
 use crate::connection::ConnectionSource;
-use crate::replication::Channel;
+use crate::replication::{Channel, is_mariadb};
 
 /// A server's place in replication.
 #[derive(Clone, Debug, Default)]
@@ -48,7 +48,7 @@ impl Server {
             id: row.value(1)?,
             address: row.value(4)?,
             has_binlog: !row.is_off(2)?,
-            domain: row.value(5).ok(),
+            domain: is_mariadb(&version).then(|| row.value(5)).transpose()?,
             channels: Channel::query(source, &version, deadline).await?,
             version,
         })

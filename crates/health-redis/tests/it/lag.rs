@@ -114,7 +114,7 @@ async fn a_replica_in_a_loop_of_full_copies_is_missing_throughout() {
             overrun.exec_async(&mut on_primary).await.unwrap();
             loop {
                 let info: String = execute(&mut on_primary, "INFO replication").await;
-                if info.contains("state=online,offset=0,") {
+                if info.contains("state=online") {
                     break;
                 }
                 sleep(Duration::from_millis(20)).await;
@@ -122,8 +122,13 @@ async fn a_replica_in_a_loop_of_full_copies_is_missing_throughout() {
             sleep(Duration::from_secs(1)).await;
         }
     };
+    let keeps_firing = async {
+        pager.receives(&["db1 too_few_followers firing"]).await;
+        // An alert resolves 5 s after its condition has ended.
+        sleep(Duration::from_secs(8)).await;
+    };
     tokio::select! {
-        _ = pager.receives(&["db1 too_few_followers firing"]) => {}
+        () = keeps_firing => {}
         () = copy_again => {}
     }
     pager.assert_quiet();
