@@ -58,7 +58,7 @@ pub struct BufferedResponse {
     /// The trailers, if the body was read to its end.
     pub trailers: HeaderMap,
     pub(super) is_truncated: bool,
-    /// The URL after redirects, as messages show it.
+    /// The origin of the URL after redirects.
     pub(super) url: String,
     pub(super) remote: Option<SocketAddr>,
     /// Always 0 with the service's client, which does not report it.
@@ -249,9 +249,9 @@ fn lacks_close_notify(error: &io::Error) -> bool {
     error.to_string().contains("close_notify")
 }
 
-/// Formats `url` without credentials and query.
+/// Formats the origin of `url`. The path is left out too, because many hosted APIs have their key there.
 pub(super) fn shown(url: &Url) -> String {
-    url.origin().ascii_serialization() + url.path()
+    url.origin().ascii_serialization()
 }
 
 /// Reduces `error` to the words of the OS, rustls or hyper. reqwest's own text contains the URL.

@@ -27,7 +27,7 @@ impl Default for Expectation {
 }
 
 impl Expectation {
-    /// `message` says what was requested and received, as in `GET http://host/ answers 200`.
+    /// `message` says what was requested and received, as in `GET http://host returned 200`.
     pub(super) fn outcome(
         &self,
         message: &str,

@@ -42,8 +42,8 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// - **Certificates** of servers need a subject alternative name. For a client certificate, see
 ///   [`Tls::client_certificate`].
 /// - **Bodies** are read up to 64 KiB.
-/// - **Credentials** in the URL are sent as Basic authorization. They and the query are shown
-///   nowhere. The path is shown, so put secrets into a header.
+/// - **Credentials** in the URL are sent as Basic authorization. Messages and the log show only the origin of a
+///   URL, because its path or query may contain a key. Name the check after what it requests.
 ///
 /// The check is registered as `http`, and runs every 5 s with a total timeout of 5 s. Its details are `status_code`,
 /// `latency_ms`, `remote_address`, `tls` (`verified`, `not verified`, `as configured`, `none`), `body_bytes`, and
@@ -356,7 +356,7 @@ impl From<HttpCheck> for Registration {
     }
 }
 
-/// Omits the query, the headers and the bodies, which may contain secrets.
+/// Omits the path, the query, the headers and the bodies, which may contain secrets.
 impl fmt::Debug for HttpCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = self
@@ -408,11 +408,11 @@ mod tests {
 
     #[test]
     fn debug_output_has_no_secrets() {
-        let check = HttpCheck::new("https://user:hunter2@host/path?token=hunter2")
+        let check = HttpCheck::new("https://user:hunter2@host/hunter2?token=hunter2")
             .header("x-key", "hunter2")
             .body("hunter2")
             .body_contains("hunter2");
-        assert_eq!(format!("{check:?}"), "HttpCheck(\"GET https://host/path\")");
+        assert_eq!(format!("{check:?}"), "HttpCheck(\"GET https://host\")");
         let registration = Registration::from(check);
         assert!(!format!("{registration:?}").contains("hunter2"));
     }
