@@ -97,15 +97,16 @@ impl Health {
         lock(&self.inner.tasks)
     }
 
-    /// Refuses a budget that no cluster would apply.
-    fn check_budget(&self, spec: &Spec) -> Result<(), Error> {
+    /// Removes credentials from the description, and refuses a budget that no cluster would apply.
+    fn prepare(&self, mut spec: Spec) -> Result<Spec, Error> {
+        spec.description = self.shared().redaction.text(&spec.description).into_owned();
         if spec.budget.is_some() && !extensions::extension_state(self).in_cluster {
             return Err(Error::InvalidOption {
                 check: spec.name.clone(),
                 problem: "a budget needs a cluster; join one first".to_owned(),
             });
         }
-        Ok(())
+        Ok(spec)
     }
 
     /// Adds a check. It runs from [`start`](Self::start) on, or at once if the node was started. In both cases a
@@ -116,7 +117,7 @@ impl Health {
     /// Fails if the name is malformed or taken, or an option is invalid.
     pub fn register(&self, registration: impl Into<Registration>) -> Result<(), Error> {
         let Registration { spec, check, .. } = registration.into();
-        self.check_budget(&spec)?;
+        let spec = self.prepare(spec)?;
         let mut tasks = self.tasks();
         let added = self.update(|engine, now| engine.register(spec, now))?;
         tasks.add_check(self.shared(), added, check);
@@ -133,7 +134,7 @@ impl Health {
     /// Fails if no check has this name, or an option is invalid.
     pub fn replace(&self, registration: impl Into<Registration>) -> Result<(), Error> {
         let Registration { spec, check, .. } = registration.into();
-        self.check_budget(&spec)?;
+        let spec = self.prepare(spec)?;
         let mut tasks = self.tasks();
         let (old, added) = self.update(|engine, now| engine.replace(spec, now))?;
         let _removed = tasks.remove_check(old);
@@ -204,8 +205,8 @@ impl Health {
     ///
     /// Fails if the name is malformed or taken, or an option is invalid.
     pub fn register_reporter(&self, spec: ReporterSpec) -> Result<Reporter, Error> {
-        self.check_budget(&spec.spec)?;
-        let key = self.update(|engine, now| engine.register_reporter(spec.spec, now))?;
+        let spec = self.prepare(spec.spec)?;
+        let key = self.update(|engine, now| engine.register_reporter(spec, now))?;
         Ok(Reporter::new(Arc::clone(self.shared()), key))
     }
 

@@ -1,5 +1,6 @@
 //! Replaces credentials of known shapes by `***`: the user info of URLs, the values of secret keys in `KEY=value` and
-//! in JSON, and authorization headers. Prose is left alone. One pass, linear in the input.
+//! in JSON, the parameter `key` of a URL, and headers with credentials. Prose is left alone. One pass, linear in the
+//! input.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -120,7 +121,7 @@ impl Redaction {
         let (before, after) = text.split_at_checked(separator)?;
         let name = before.trim_end_matches([' ', '\t', '"', '\'', '\\', ']']);
         let key = name.rsplit(|c| !is_key_char(c)).next()?;
-        if !self.is_secret(key) {
+        if !self.is_secret(key) && !ends_with_key_parameter(before) {
             return None;
         }
         let value = after
@@ -138,11 +139,12 @@ impl Redaction {
             && value.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '[' | '{'));
         let is_authorization = fold(key).ends_with("authorization");
         let is_header = key.ends_with("Authorization")
-            || has_scheme(value) && (is_assignment || is_authorization)
+            || has_scheme(value)
+                && (is_assignment || is_authorization || self.is_secret_header(key))
             || is_authorization && has_token(value);
         let length = if is_header {
             until(value, |c| matches!(c, '\n' | '\r')).len()
-        } else if is_assignment || is_json {
+        } else if is_assignment || is_json || self.is_secret_header(key) {
             unquoted_length(value)
         } else {
             // A colon after a word is punctuation, as in `auth: connection refused`.
@@ -150,6 +152,19 @@ impl Redaction {
         };
         Some(start..start + length)
     }
+
+    /// Whether `key` is the name of a header such as `x-api-key`, which is no word of prose.
+    fn is_secret_header(&self, key: &str) -> bool {
+        let key = key.to_ascii_lowercase();
+        key == "api-key" || key.starts_with("x-") && self.is_secret_number(&key)
+    }
+}
+
+/// Whether `text` ends with the parameter `key` of a URL's query. Elsewhere that word is prose, as in `duplicate key=5`.
+fn ends_with_key_parameter(text: &str) -> bool {
+    let start = text.len().saturating_sub("?key".len());
+    let end = rest_of(text, start);
+    end.eq_ignore_ascii_case("?key") || end.eq_ignore_ascii_case("&key")
 }
 
 fn ends_with_any(text: &str, endings: &[&str]) -> bool {
@@ -451,6 +466,23 @@ mod tests {
     }
 
     #[test]
+    fn keys_in_queries_and_headers_are_masked() {
+        for (text, expected) in [
+            ("(https://api/v1?key=hunter2)", "(https://api/v1?key=***)"),
+            ("/v1?a=1&Key=hunter2&b=2 x", "/v1?a=1&Key=***&b=2 x"),
+            ("sent x-api-key: hunter2 twice", "sent x-api-key: *** twice"),
+            (
+                "X-Goog-Api-Key:hunter2\r\nhost: a",
+                "X-Goog-Api-Key:***\r\nhost: a",
+            ),
+            ("x-auth-token: Bearer hunter2", "x-auth-token: ***"),
+            ("api-key: hunter2", "api-key: ***"),
+        ] {
+            assert_eq!(Redaction::default().text(text), expected);
+        }
+    }
+
+    #[test]
     fn prose_is_left_alone() {
         for text in [
             "auth: connection refused",
@@ -459,6 +491,11 @@ mod tests {
             "token: expired at 12:00; session: not found",
             "authorization: denied by policy",
             "invalid password: too short",
+            "duplicate key=5",
+            "https://host/items?sort_key=name&keys=3",
+            "invalid api_key: too short",
+            "x-ratelimit-remaining-tokens: 5",
+            "x-request-id: 7",
             "auth: [Errno 111] refused",
             "password authentication failed for user \"app\"",
             "bearer authentication is required",
