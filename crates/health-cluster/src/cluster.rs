@@ -191,7 +191,8 @@ impl Cluster {
 
     /// Returns a snapshot of the cluster as this member sees it: the leader, the members and the incidents.
     ///
-    /// It does not query the store. `health-http` serves the same snapshot at `/health/cluster`.
+    /// It does not query the store. `health-http` serves the same snapshot at `/health/cluster`, where a member's `jobs`
+    /// and `config` are lists of objects with a `name`.
     pub fn state(&self) -> ClusterState {
         self.shared.cluster_state()
     }

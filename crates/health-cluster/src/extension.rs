@@ -25,7 +25,15 @@ impl Extension for ClusterExtension {
     }
 
     fn json(&self) -> Option<Value> {
-        serde_json::to_value(self.0.cluster_state()).ok()
+        let mut state = serde_json::to_value(self.0.cluster_state()).ok()?;
+        for member in state.get_mut("members")?.as_array_mut()? {
+            for field in ["jobs", "config"] {
+                if let Some(by_name) = member.get_mut(field) {
+                    *by_name = into_list(by_name.take())?;
+                }
+            }
+        }
+        Some(state)
     }
 
     fn metrics(&self) -> Vec<Metric> {
@@ -62,6 +70,21 @@ impl Extension for ClusterExtension {
         let _ = self.0.context.drain(STOP_JOBS_WITHIN).await;
         self.0.context.leave().await;
     }
+}
+
+/// Converts objects by name into a list of objects with a `name`. Redaction would take a key such as `refresh-tokens`
+/// for that of a secret, and mask the whole entry.
+fn into_list(by_name: Value) -> Option<Value> {
+    let Value::Object(by_name) = by_name else {
+        return None;
+    };
+    let entries = by_name.into_iter().map(|(name, mut entry)| {
+        entry
+            .as_object_mut()?
+            .insert("name".to_owned(), name.into());
+        Some(entry)
+    });
+    entries.collect()
 }
 
 #[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]
