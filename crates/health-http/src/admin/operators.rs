@@ -12,9 +12,6 @@ use tokio::task::spawn_blocking;
 
 use crate::service::token::{Token, is_presented};
 
-/// The shortest token, in bytes. A shorter one could be guessed.
-const MIN_TOKEN: usize = 16;
-
 pub(super) struct Operator {
     pub(super) name: String,
     pub(super) role: Role,
@@ -92,12 +89,6 @@ fn parse(text: &str) -> (Vec<Operator>, Option<String>) {
 fn operator(name: &str, role: &str, token: &str) -> Result<Operator, String> {
     let role = Role::ALL.iter().find(|known| known.as_str() == role);
     let role = *role.ok_or("the role must be viewer, operator or admin")?;
-    if token.len() < MIN_TOKEN {
-        let length = token.len();
-        return Err(format!(
-            "the token has {length} bytes; at least {MIN_TOKEN} are required"
-        ));
-    }
     Ok(Operator {
         name: name.to_owned(),
         role,

@@ -74,7 +74,7 @@ mod tests {
     const FULL: Access = Access::Full;
 
     fn policy(status_only: bool, with_token: bool) -> AccessPolicy {
-        let tokens = with_token.then(|| Token::new("secret").unwrap());
+        let tokens = with_token.then(|| Token::new("secret-of-the-test").unwrap());
         AccessPolicy {
             status_only,
             tokens: tokens.into_iter().collect(),

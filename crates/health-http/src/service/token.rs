@@ -7,6 +7,8 @@ use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use subtle::{Choice, ConstantTimeEq};
 use thiserror::Error;
 
+/// The shortest token, in bytes. Failed attempts are not limited, so a short token is guessed within seconds.
+const MIN_TOKEN: usize = 16;
 /// The longest token, in bytes.
 const MAX_TOKEN: usize = 256;
 
@@ -21,7 +23,7 @@ const MAX_TOKEN: usize = 256;
 /// use health_http::Token;
 /// let token = Token::new("Zm9vYmFy0123456789").unwrap();
 /// assert_eq!(format!("{token:?}"), "Token(..)");
-/// assert!(Token::new("").is_err());
+/// assert!(Token::new("abc").is_err());
 /// ```
 #[derive(Clone)]
 pub struct Token {
@@ -33,9 +35,9 @@ pub struct Token {
 #[derive(Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TokenError {
-    /// The token is empty.
-    #[error("the token is empty")]
-    Empty,
+    /// The token has fewer than 16 bytes. The field is its length.
+    #[error("the token has {0} bytes; at least {MIN_TOKEN} are required")]
+    TooShort(usize),
     /// The token has more than 256 bytes. The field is its length.
     #[error("the token has {0} bytes; at most {MAX_TOKEN} are allowed")]
     TooLong(usize),
@@ -47,19 +49,19 @@ pub enum TokenError {
 debug_as_sentence!(TokenError);
 
 impl Token {
-    /// Creates a token from `secret`.
+    /// Creates a token from `secret`, such as the output of `openssl rand -hex 32`.
     ///
     /// Surrounding whitespace is removed, so the contents of a file can be passed as they are.
     ///
     /// # Errors
     ///
-    /// Fails if the secret is empty, is longer than 256 bytes, or contains a character that RFC 6750 (section 2.1)
-    /// does not allow in a bearer token.
+    /// Fails if the secret has fewer than 16 or more than 256 bytes, or contains a character that RFC 6750
+    /// (section 2.1) does not allow in a bearer token.
     pub fn new(secret: &str) -> Result<Self, TokenError> {
         let secret = secret.trim().as_bytes();
         let padded = padded(secret).ok_or(TokenError::TooLong(secret.len()))?;
-        if secret.is_empty() {
-            return Err(TokenError::Empty);
+        if secret.len() < MIN_TOKEN {
+            return Err(TokenError::TooShort(secret.len()));
         }
         if !secret.iter().all(|byte| is_allowed(*byte)) {
             return Err(TokenError::Character);
@@ -116,7 +118,8 @@ mod tests {
     use super::*;
 
     fn presented(values: &[&[u8]]) -> bool {
-        let tokens = ["old-secret", "new-secret"].map(|secret| Token::new(secret).unwrap());
+        let tokens = ["old-and-long-secret", "new-and-long-secret"]
+            .map(|secret| Token::new(secret).unwrap());
         let mut headers = HeaderMap::new();
         for value in values {
             headers.append(AUTHORIZATION, HeaderValue::from_bytes(value).unwrap());
@@ -127,30 +130,33 @@ mod tests {
     #[test]
     fn only_one_complete_token_is_valid() {
         let huge = format!("Bearer {}", "x".repeat(10_000));
-        let longer = format!("Bearer old-secret{}", "x".repeat(MAX_TOKEN));
+        let longer = format!("Bearer old-and-long-secret{}", "x".repeat(MAX_TOKEN));
         for (values, good) in [
-            (&[&b"Bearer old-secret"[..]][..], true),
-            (&[b"Bearer new-secret"], true),
-            (&[b"bearer new-secret"], true),
-            (&[b"BEARER  new-secret "], true),
+            (&[&b"Bearer old-and-long-secret"[..]][..], true),
+            (&[b"Bearer new-and-long-secret"], true),
+            (&[b"bearer new-and-long-secret"], true),
+            (&[b"BEARER  new-and-long-secret "], true),
             (&[], false),
             (&[b""], false),
             (&[b"Bearer"], false),
             (&[b"Bearer "], false),
             (&[b"Bearer    "], false),
-            (&[b"Bearer old-secre"], false),
-            (&[b"Bearer old-secrets"], false),
-            (&[b"Bearer Old-secret"], false),
-            (&[b"Bearer old-secret new-secret"], false),
-            (&[b"Bearerold-secret"], false),
-            (&[b"Basic old-secret"], false),
-            (&[b"old-secret"], false),
+            (&[b"Bearer old-and-long-secre"], false),
+            (&[b"Bearer old-and-long-secrets"], false),
+            (&[b"Bearer Old-and-long-secret"], false),
+            (&[b"Bearer old-and-long-secret new-and-long-secret"], false),
+            (&[b"Bearerold-and-long-secret"], false),
+            (&[b"Basic old-and-long-secret"], false),
+            (&[b"old-and-long-secret"], false),
             (&[b"Bearer \xff\xfe"], false),
-            (&["Bearer öld-secret".as_bytes()], false),
+            (&["Bearer öld-and-long-secret".as_bytes()], false),
             (&[huge.as_bytes()], false),
             (&[longer.as_bytes()], false),
-            (&[b"Bearer old-secret", b"Bearer old-secret"], false),
-            (&[b"Bearer x", b"Bearer old-secret"], false),
+            (
+                &[b"Bearer old-and-long-secret", b"Bearer old-and-long-secret"],
+                false,
+            ),
+            (&[b"Bearer x", b"Bearer old-and-long-secret"], false),
         ] {
             assert_eq!(presented(values), good, "{values:?}");
         }
@@ -160,11 +166,12 @@ mod tests {
     #[test]
     fn invalid_tokens_are_refused() {
         for (secret, error) in [
-            ("", TokenError::Empty),
-            (" \n", TokenError::Empty),
-            ("two words", TokenError::Character),
-            ("schlüssel", TokenError::Character),
-            ("a\0b", TokenError::Character),
+            ("", TokenError::TooShort(0)),
+            (" \n", TokenError::TooShort(0)),
+            ("123456789012345\n", TokenError::TooShort(15)),
+            ("two rather long words", TokenError::Character),
+            ("schlüssel-schlüssel", TokenError::Character),
+            ("0123456789\0abcdef", TokenError::Character),
             (&"x".repeat(257), TokenError::TooLong(257)),
         ] {
             let refused = Token::new(secret).unwrap_err();
@@ -173,6 +180,6 @@ mod tests {
             assert!(secret.trim().is_empty() || !refused.to_string().contains(secret));
         }
         assert!(Token::new(&"x".repeat(256)).is_ok());
-        assert!(Token::new("from-a-file\n").is_ok());
+        assert!(Token::new("read-from-a-file\n").is_ok());
     }
 }

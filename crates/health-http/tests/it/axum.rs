@@ -139,11 +139,12 @@ async fn one_call_serves_the_paths_that_it_promises_at_any_prefix() {
 #[tokio::test]
 async fn a_token_opens_the_details_and_leaves_the_status_public() {
     let health = node().await;
-    let options = HealthService::builder(&health).details_with_token(Token::new("secret").unwrap());
+    let options = HealthService::builder(&health)
+        .details_with_token(Token::new("secret-of-the-test").unwrap());
     let app = Router::new().with_health(options);
     assert_eq!(fetch(&app, "/health").await, (200, STATUS.into()));
     assert_eq!(fetch(&app, "/metrics").await.0, 401);
-    let request = Request::get("/metrics").header("authorization", "Bearer secret");
+    let request = Request::get("/metrics").header("authorization", "Bearer secret-of-the-test");
     assert_eq!(
         send(&app, request.body(Body::empty()).unwrap()).await.0,
         200

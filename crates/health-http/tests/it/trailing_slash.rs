@@ -140,7 +140,7 @@ async fn a_startup_task_keeps_only_the_other_paths_closed() {
 #[tokio::test]
 async fn a_trailing_slash_does_not_bypass_the_token() {
     let (health, _db) = unhealthy_node();
-    let token = Token::new("secret").unwrap();
+    let token = Token::new("secret-of-the-test").unwrap();
     let endpoints = HealthService::builder(&health).require_token(token).build();
     let app = axum_app().with_health(endpoints.clone());
     for (path, expected) in [
@@ -152,7 +152,7 @@ async fn a_trailing_slash_does_not_bypass_the_token() {
         assert_eq!(axum_status(&app, path).await, expected, "{path}");
         assert_eq!(actix_status(&endpoints, path).await, expected, "{path}");
     }
-    let request = Request::get("/health/").header("authorization", "Bearer secret");
+    let request = Request::get("/health/").header("authorization", "Bearer secret-of-the-test");
     let response = app.oneshot(request.body(Body::empty()).unwrap()).await;
     assert_eq!(response.unwrap().status(), 503);
 }

@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{Mutex, Notify, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
-const TOKEN: &str = "authorization: Bearer secret\r\n";
+const TOKEN: &str = "authorization: Bearer secret-of-the-test\r\n";
 
 fn node() -> (Health, ShutdownBuilder) {
     let health = Health::new();
@@ -68,7 +68,8 @@ async fn expect(mut stream: TcpStream, expected: &str) {
 async fn one_call_mounts_the_endpoints_beside_the_routes_of_the_application() {
     let (health, shutdown) = node();
     let shutdown = shutdown.install().unwrap();
-    let service = HealthService::builder(&health).details_with_token(Token::new("secret").unwrap());
+    let service = HealthService::builder(&health)
+        .details_with_token(Token::new("secret-of-the-test").unwrap());
     let endpoints = HealthMiddleware::new(service.prefix("api/"));
     let address = serve(&shutdown, endpoints, |app| {
         let own = || web::to(|| async { "own route" });

@@ -88,14 +88,18 @@ async fn status_only_shows_only_the_status_in_every_format() {
 
 #[tokio::test]
 async fn details_require_a_token_and_probes_do_not() {
-    let [old, new] = ["old", "new"].map(|token| Token::new(token).unwrap());
+    let [old, new] = ["old-secret-of-the-test", "new-secret-of-the-test"]
+        .map(|token| Token::new(token).unwrap());
     let service = service(|service| service.require_token(old).require_token(new));
     for authorization in [
         &[][..],
         &["Bearer wrong"],
         &["Bearer"],
         &["Basic old"],
-        &["Bearer old", "Bearer old"],
+        &[
+            "Bearer old-secret-of-the-test",
+            "Bearer old-secret-of-the-test",
+        ],
     ] {
         for path in PROBES {
             for format in format_queries() {
@@ -122,7 +126,10 @@ async fn details_require_a_token_and_probes_do_not() {
             404
         );
     }
-    for token in ["Bearer old", "bearer new"] {
+    for token in [
+        "Bearer old-secret-of-the-test",
+        "bearer new-secret-of-the-test",
+    ] {
         let report = request(&service, "/health", &[token]).await;
         assert_eq!(
             (report.status, report.text.contains("db-main")),
@@ -149,7 +156,7 @@ async fn details_require_a_token_and_probes_do_not() {
 
 #[tokio::test]
 async fn a_token_for_the_details_keeps_the_status_public_in_any_order() {
-    let token = || Token::new("secret").unwrap();
+    let token = || Token::new("secret-of-the-test").unwrap();
     for service in [
         service(|service| service.status_only().details_with_token(token())),
         service(|service| service.details().details_with_token(token())),
@@ -159,7 +166,7 @@ async fn a_token_for_the_details_keeps_the_status_public_in_any_order() {
         assert_eq!(reply.status, 503);
         assert_shows_no_names(&reply, "/health");
         assert_eq!(request(&service, "/health/checks", &[]).await.status, 401);
-        let reply = request(&service, "/health/checks", &["Bearer secret"]).await;
+        let reply = request(&service, "/health/checks", &["Bearer secret-of-the-test"]).await;
         assert_eq!(
             (reply.status, reply.text.contains("gone-away")),
             (200, true)
@@ -169,7 +176,7 @@ async fn a_token_for_the_details_keeps_the_status_public_in_any_order() {
 
 #[tokio::test]
 async fn no_later_option_weakens_a_required_token() {
-    let token = || Token::new("secret").unwrap();
+    let token = || Token::new("secret-of-the-test").unwrap();
     for service in [
         service(|service| service.require_token(token()).status_only()),
         service(|service| service.require_token(token()).details()),
@@ -190,7 +197,7 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
         "liveness/nonexistent",
     ];
     for (status_only, with_token) in [(false, false), (true, false), (false, true), (true, true)] {
-        let token = Token::new("secret").unwrap();
+        let token = Token::new("secret-of-the-test").unwrap();
         let service = service(|service| match (status_only, with_token) {
             (false, false) => service,
             (true, false) => service.status_only(),
@@ -200,8 +207,11 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
         for (authorization, good) in [
             (&[][..], false),
             (&["Bearer wrong"], false),
-            (&["Bearer secret", "Bearer secret"], false),
-            (&["Bearer secret"], true),
+            (
+                &["Bearer secret-of-the-test", "Bearer secret-of-the-test"],
+                false,
+            ),
+            (&["Bearer secret-of-the-test"], true),
         ] {
             let sees_all = if with_token { good } else { !status_only };
             let shown = format!("{status_only} {with_token} {authorization:?}");
@@ -236,9 +246,10 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
 
 #[tokio::test]
 async fn no_token_is_shown_by_debug() {
-    let token = Token::new("hunter2-hunter2").unwrap();
+    let token = Token::new("hunter2-hunter2-hunter2").unwrap();
     let builder =
         HealthServer::builder(&Health::new()).service(|service| service.require_token(token));
-    let service = service(|service| service.require_token(Token::new("hunter2-hunter2").unwrap()));
+    let service =
+        service(|service| service.require_token(Token::new("hunter2-hunter2-hunter2").unwrap()));
     assert!(!format!("{builder:?} {service:?}").contains("hunter2"));
 }
