@@ -69,9 +69,9 @@ pub fn begin_shutdown_deferring_logs(health: &Health, deadline: Duration) -> Pen
     PendingLogs(lines)
 }
 
-/// Like [`Reporter::set_unhealthy`], but returns the log lines, for a caller that may have logged the failure already.
-pub fn fail_deferring_logs(reporter: &Reporter, message: String) -> PendingLogs {
-    reporter.record_deferring_logs(Outcome::unhealthy(message), None)
+/// Like [`Reporter::report`], but returns the log lines, for a caller that may have logged the failure already.
+pub fn report_deferring_logs(reporter: &Reporter, outcome: Outcome) -> PendingLogs {
+    reporter.record_deferring_logs(outcome, None)
 }
 
 /// Whether `probe` would pass if the `excluded` checks were healthy.

@@ -14,12 +14,6 @@ pub(crate) const NAME: &str = "shutdown";
 
 pub(crate) struct ShutdownExtension(pub(crate) Weak<Inner>);
 
-impl ShutdownExtension {
-    fn report(&self) -> Option<ShutdownReport> {
-        self.0.upgrade()?.report()
-    }
-}
-
 impl Extension for ShutdownExtension {
     fn state(&self, state: &mut ExtensionState) {
         if let Some(shutdown) = self.0.upgrade() {
@@ -29,7 +23,7 @@ impl Extension for ShutdownExtension {
     }
 
     fn json(&self) -> Option<serde_json::Value> {
-        serde_json::to_value(self.report()?).ok()
+        serde_json::to_value(self.0.upgrade()?.progress.get()?.public_report()).ok()
     }
 
     #[allow(clippy::cast_precision_loss, reason = "the counts are small")]

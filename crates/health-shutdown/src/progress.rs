@@ -8,7 +8,7 @@ use health_core::integration::{Redaction, lock};
 use tokio::task;
 
 use crate::clock;
-use crate::report::{Cause, Reason, ShutdownReport, StepReport};
+use crate::report::{Cause, Reason, ShutdownReport, StepReport, StepResult};
 
 /// The number of a step, in the order in which the steps were added.
 pub(crate) type StepId = usize;
@@ -17,6 +17,8 @@ pub(crate) type StepId = usize;
 pub(crate) struct ShutdownProgress {
     pub(crate) began: Instant,
     pub(crate) reason: Reason,
+    /// See [`Cause::public_reason`].
+    public_reason: Reason,
     /// See [`Cause::failed_task`].
     pub(crate) failed_task: Option<task::Id>,
     pub(crate) drain_delay: Duration,
@@ -34,6 +36,7 @@ impl ShutdownProgress {
         Self {
             began: clock::instant(),
             reason: cause.reason.clone(),
+            public_reason: cause.public_reason,
             failed_task: cause.failed_task,
             drain_delay,
             report: Mutex::new(ShutdownReport {
@@ -56,6 +59,19 @@ impl ShutdownProgress {
     /// The report as of now.
     pub(crate) fn report(&self) -> ShutdownReport {
         lock(&self.report).as_of(self.elapsed())
+    }
+
+    /// The report for the endpoints: it says what has failed, but quotes no error and no panic.
+    pub(crate) fn public_report(&self) -> ShutdownReport {
+        let mut report = self.report();
+        report.reason = self.public_reason.clone();
+        for step in &mut report.steps {
+            // The explanation of an aborted step is ours.
+            if step.result != Some(StepResult::Aborted) {
+                step.error = None;
+            }
+        }
+        report
     }
 
     /// The name and the time of the slowest step that has ended.

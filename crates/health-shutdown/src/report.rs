@@ -4,9 +4,9 @@ use std::fmt;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use health_core::Health;
 use health_core::integration::json::Timestamp;
 use health_core::model::Phase;
+use health_core::{Health, Outcome};
 use serde::{Serialize, Serializer};
 use tokio::task::{self, AbortHandle};
 
@@ -80,18 +80,64 @@ impl fmt::Display for Reason {
     }
 }
 
+/// The failure of a worker, a server or a startup task.
+#[derive(Clone, Debug)]
+pub(crate) struct Failure {
+    /// What has failed, such as ``worker `ingest` panicked``. The endpoints serve only this.
+    pub(crate) summary: String,
+    /// The text of the error or the panic, which may contain a secret that redaction cannot recognize.
+    pub(crate) error: Option<String>,
+}
+
+impl Failure {
+    /// The result for the check of the task. Only the log shows its error.
+    pub(crate) fn outcome(&self) -> Outcome {
+        let outcome = Outcome::unhealthy(self.summary.clone());
+        match &self.error {
+            Some(error) => outcome.with_error(error.clone()),
+            None => outcome,
+        }
+    }
+
+    /// The cause of a shutdown whose reason has this `kind`.
+    pub(crate) fn cause(&self, kind: fn(String) -> Reason, failed_task: Option<task::Id>) -> Cause {
+        Cause {
+            reason: kind(self.to_string()),
+            public_reason: kind(self.summary.clone()),
+            failed_task,
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.error {
+            Some(error) => write!(f, "{}: {error}", self.summary),
+            None => f.write_str(&self.summary),
+        }
+    }
+}
+
 /// The reason for a shutdown, and the task that it is about.
 #[derive(Clone, Debug)]
 pub(crate) struct Cause {
     pub(crate) reason: Reason,
+    /// The reason without the text of an error or a panic, for the endpoints.
+    pub(crate) public_reason: Reason,
     /// The worker or server whose failure `reason` quotes. Its step will end with the same failure.
     pub(crate) failed_task: Option<task::Id>,
 }
 
+/// For a reason that quotes no error of the service. [`Failure::cause`] converts the others.
 impl From<Reason> for Cause {
     fn from(reason: Reason) -> Self {
+        let public_reason = match &reason {
+            Reason::Panic(_) => Reason::Panic("a task or thread panicked".to_owned()),
+            reason => reason.clone(),
+        };
         Self {
             reason,
+            public_reason,
             failed_task: None,
         }
     }
@@ -149,6 +195,7 @@ impl StepResult {
 ///
 /// Return [`exit_process`](Self::exit_process) from `main`. In a test, assert on [`exit_code`](Self::exit_code).
 /// `Display` writes a summary and a line for each step, and `Serialize` gives the same facts to programs.
+/// Both quote errors and panics, so do not serve them to clients. `/health/extensions/shutdown` leaves those out.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 #[must_use = "return `exit_process()` from `main`, or the process exits with 0 even after a failure"]

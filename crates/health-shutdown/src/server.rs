@@ -12,7 +12,7 @@ use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOw
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::task_result;
-use crate::report::{Cause, Reason};
+use crate::report::{Failure, Reason};
 use crate::state::Inner;
 use crate::step::Step;
 
@@ -69,7 +69,7 @@ pub(crate) fn spawn<S, E>(
         if shutdown.intake_closed.is_cancelled() {
             return result;
         }
-        let failure = match &result {
+        let (how, error) = match &result {
             Ok(Ok(())) => {
                 // No failed task, because the error of the step adds a remedy to this reason.
                 shutdown.begin(Reason::Server(format!(
@@ -77,13 +77,14 @@ pub(crate) fn spawn<S, E>(
                 )));
                 return Ok(Err(ENDED_TOO_EARLY.to_owned()));
             }
-            Ok(Err(error)) => format!("{subject} failed: {error}"),
-            Err(panic) => format!("{subject} panicked: {panic}"),
+            Ok(Err(error)) => ("failed", error),
+            Err(panic) => ("panicked", panic),
         };
-        shutdown.begin(Cause {
-            reason: Reason::Server(failure),
-            failed_task: Some(tokio::task::id()),
-        });
+        let failure = Failure {
+            summary: format!("{subject} {how}"),
+            error: Some(error.clone()),
+        };
+        shutdown.begin(failure.cause(Reason::Server, Some(tokio::task::id())));
         result
     }));
     let running = task.abort_handle();

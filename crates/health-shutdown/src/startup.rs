@@ -8,7 +8,7 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::{Error, task_result};
-use crate::report::Reason;
+use crate::report::{Failure, Reason};
 use crate::state::Inner;
 
 /// See [`Shutdown::spawn_startup`](crate::Shutdown::spawn_startup).
@@ -53,8 +53,8 @@ pub(crate) fn spawn(
                 reporter.set_healthy();
                 succeeded.cancel();
             }
-            Some(Ok(Err(error))) => fail(&handle, &name, &reporter, format!("failed: {error}")),
-            Some(Err(panic)) => fail(&handle, &name, &reporter, format!("panicked: {panic}")),
+            Some(Ok(Err(error))) => fail(&handle, &name, &reporter, "failed", error),
+            Some(Err(panic)) => fail(&handle, &name, &reporter, "panicked", panic),
             // An abandoned task has no result, so it has not passed.
             None => {
                 if let Some(shutdown) = handle.upgrade() {
@@ -70,11 +70,14 @@ pub(crate) fn spawn(
 }
 
 /// Begins the shutdown because the task `name` has failed, and shows the failure in its check.
-fn fail(shutdown: &Weak<Inner>, name: &str, reporter: &Reporter, how: String) {
-    let Some(shutdown) = shutdown.upgrade() else {
-        return reporter.set_unhealthy(how);
+fn fail(shutdown: &Weak<Inner>, name: &str, reporter: &Reporter, how: &str, error: String) {
+    let failure = Failure {
+        summary: format!("startup task `{name}` {how}"),
+        error: Some(error),
     };
-    let reason = Reason::Startup(format!("startup task `{name}` {how}"));
-    shutdown.begin(reason.clone());
-    shutdown.report_failure(reporter, how, reason);
+    let Some(shutdown) = shutdown.upgrade() else {
+        return reporter.report(failure.outcome());
+    };
+    shutdown.begin(failure.cause(Reason::Startup, None));
+    shutdown.report_failure(reporter, &failure, Reason::Startup);
 }

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use health_core::integration::{
-    begin_shutdown_deferring_logs, fail_deferring_logs, lock, redaction,
+    begin_shutdown_deferring_logs, lock, redaction, report_deferring_logs,
 };
 use health_core::model::{Lifecycle, Phase, ReadinessOverride};
 use health_core::{Health, Probe, Reporter};
@@ -39,7 +39,7 @@ use crate::log::BackgroundLog;
 use crate::output::Output;
 use crate::plan::Plan;
 use crate::progress::{ShutdownProgress, StepId};
-use crate::report::{Cause, Reason, SIGINT, ShutdownReport, StepReport};
+use crate::report::{Cause, Failure, Reason, SIGINT, ShutdownReport, StepReport};
 use crate::step::Step;
 #[cfg(all(feature = "systemd", unix))]
 use crate::systemd::SystemdNotifier;
@@ -160,16 +160,16 @@ impl Inner {
 
     /// Begins the shutdown. Only the first call counts. If a worker has failed already, that failure is the cause.
     pub(crate) fn begin(self: &Arc<Self>, cause: impl Into<Cause>) {
-        let mut cause = cause.into();
-        cause.reason = cause.reason.redact(&self.health);
+        let cause = cause.into();
         if self.triggered.swap(true, Ordering::AcqRel) {
-            let reason = cause.reason;
+            let reason = cause.reason.redact(&self.health);
             self.log
                 .write(move || tracing::debug!(%reason, "already shutting down"));
             return;
         }
         // A worker whose restart a guard still vetoes has failed first.
-        let cause = self.workers.failure.get().cloned().unwrap_or(cause);
+        let mut cause = self.workers.failure.get().cloned().unwrap_or(cause);
+        cause.reason = cause.reason.redact(&self.health);
         let reason = cause.reason.clone();
         // Locked until `progress` is set, so that each step is in the report.
         let mut plan = self.plan();
@@ -205,11 +205,16 @@ impl Inner {
         self.output.write_termination_log(&progress);
     }
 
-    /// Shows the failure of a worker or startup task in its check. If that failure is the `reason` of the shutdown,
-    /// the log has it already.
-    pub(crate) fn report_failure(&self, reporter: &Reporter, message: String, reason: Reason) {
-        let lines = fail_deferring_logs(reporter, message);
-        let reason = reason.redact(&self.health);
+    /// Shows the failure of a worker or startup task in its check. If that failure is the reason of the shutdown, with
+    /// this `kind`, the log has it already.
+    pub(crate) fn report_failure(
+        &self,
+        reporter: &Reporter,
+        failure: &Failure,
+        kind: fn(String) -> Reason,
+    ) {
+        let lines = report_deferring_logs(reporter, failure.outcome());
+        let reason = kind(failure.to_string()).redact(&self.health);
         if self
             .progress
             .get()

@@ -102,6 +102,11 @@ impl<Row: Send + 'static> CustomClient<Row> {
         within(deadline, STAGE, self.run(sql))
             .await?
             .map_err(|error| {
+                if error.is::<Panic>() {
+                    return ServerError::new(ErrorKind::Other)
+                        .quoting("the query panicked")
+                        .with_error(error);
+                }
                 let outermost: &(dyn Error + 'static) = &*error;
                 let kind = iter::successors(Some(outermost), |error| (*error).source())
                     .find_map(|error| error.downcast_ref::<io::Error>())
@@ -134,14 +139,17 @@ impl<Row> fmt::Debug for CustomClient<Row> {
     }
 }
 
+/// The message of a panic in a query. Unlike a client's error it is not served.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Panic(String);
+
 /// Converts a panic of `query` into an error.
 async fn isolate<Row, F>(query: impl FnOnce() -> F) -> QueryResult<Row>
 where
     F: Future<Output = QueryResult<Row>>,
 {
-    catch_panic(query)
-        .await
-        .map_err(|message| format!("the query panicked: {message}"))?
+    catch_panic(query).await.map_err(Panic)?
 }
 
 #[cfg(test)]
@@ -188,8 +196,9 @@ mod tests {
             CustomClient::from_blocking_fn((), |(), _| panic!("a bug")),
         ] {
             for _ in 0..=MAX_IN_FLIGHT {
-                let (message, _) = run(&client, "").await.unwrap_err().into_parts("db");
-                assert_eq!(message, "db cannot be checked: the query panicked: a bug");
+                let (message, error) = run(&client, "").await.unwrap_err().into_parts("db");
+                assert_eq!(message, "db cannot be checked: the query panicked");
+                assert_eq!(error.unwrap().to_string(), "a bug");
             }
         }
     }

@@ -44,8 +44,8 @@ impl Cooldowns {
 impl Cluster {
     /// Registers a recovery action, which runs in the background whenever its failure occurs.
     ///
-    /// Each run appears in the audit log and on the page. An action that fails, hangs or panics affects nothing else.
-    /// No action starts while the store is down.
+    /// Each run appears in the audit log, and without its error on the page. An action that fails, hangs or panics affects
+    /// nothing else. No action starts while the store is down.
     ///
     /// # Errors
     ///
@@ -215,9 +215,9 @@ impl Runner {
         let shared = &self.shared;
         let recovery = &self.recovery;
         if recovery.is_dry_run {
-            return self.record(&symptom, "dry run");
+            return self.record(&symptom, "dry run", None);
         }
-        self.record(&symptom, "started");
+        self.record(&symptom, "started", None);
         self.show(|state| state.runs += 1);
         let epoch = shared.leadership.epoch().unwrap_or_default();
         let deposed = shared.leadership.clone().ended(epoch);
@@ -225,27 +225,33 @@ impl Runner {
             let action = timeout(recovery.timeout, recovery.action.recover(symptom.clone()));
             tokio::select! {
                 biased;
-                () = deposed, if recovery.trigger == Trigger::Exhaustion => "cancelled: this member stopped leading".to_owned(),
+                () = deposed, if recovery.trigger == Trigger::Exhaustion => Ok("cancelled: this member stopped leading".to_owned()),
                 result = action => match result {
-                    Ok(Ok(())) => "done".to_owned(),
-                    Ok(Err(error)) => format!("failed: {}", error_chain(&*error)),
-                    Err(_) => format!("timed out after {:?}", recovery.timeout),
+                    Ok(Ok(())) => Ok("done".to_owned()),
+                    Ok(Err(error)) => Err(error_chain(&*error)),
+                    Err(_) => Ok(format!("timed out after {:?}", recovery.timeout)),
                 },
             }
         });
-        let result = result
-            .await
-            .unwrap_or_else(|panic| format!("panicked: {panic}"));
-        self.record(&symptom, &result);
+        match result.await {
+            Ok(Ok(outcome)) => self.record(&symptom, &outcome, None),
+            Ok(Err(error)) => self.record(&symptom, "failed", Some(&error)),
+            Err(panic) => self.record(&symptom, "panicked", Some(&panic)),
+        }
     }
 
-    fn record(&self, symptom: &Symptom, result: &str) {
+    /// The page shows the `outcome`. Only the log and the audit log have the `error`.
+    fn record(&self, symptom: &Symptom, outcome: &str, error: Option<&str>) {
         let what = format!("recovery: {symptom}");
-        let summary = Summary::new("recovery", symptom.to_string()).with_outcome(result);
+        let summary = Summary::new("recovery", symptom.to_string()).with_outcome(outcome);
+        let result = match error {
+            Some(error) => format!("{outcome}: {error}"),
+            None => outcome.to_owned(),
+        };
         self.shared
-            .audit(&self.shared.me.name, &what, result, &summary);
+            .audit(&self.shared.me.name, &what, &result, &summary);
         self.show(|state| {
-            state.latest = format!("{symptom}: {result}");
+            state.latest = format!("{symptom}: {outcome}");
             state.latest_at = Some(clock::wall());
         });
     }

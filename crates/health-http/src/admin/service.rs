@@ -185,12 +185,8 @@ async fn run_audited(
         Ok(result) => describe("done", result),
         Err(error) => format!("failed: {error}"),
     };
-    let summary = summary.with_outcome(match &result {
-        Ok(_) => "done",
-        // This role changes the configuration, so the error may quote a document.
-        Err(_) if command.role() == Role::Admin => "failed",
-        Err(_) => &outcome,
-    });
+    // The error may quote a document or a panic.
+    let summary = summary.with_outcome(if result.is_ok() { "done" } else { "failed" });
     log.record(who, &what, &health.redact(&outcome), &summary);
     if recorded.is_ok() {
         // After a failure the entry is stored later.

@@ -325,7 +325,7 @@ async fn poll(
     running.spawn(leader_query.clone().track(poll));
     match timeout(limit, running.join_next()).await {
         Ok(Some(Ok(Ok(result)))) => result,
-        Ok(Some(Ok(Err(panic)))) => Err(SourceError::new(format!("the poll panicked: {panic}"))),
+        Ok(Some(Ok(Err(panic)))) => Err(SourceError::new("the poll panicked").with_error(panic)),
         Ok(_) => Err(SourceError::new("the runtime cancelled the poll")),
         Err(_) => {
             running.abort_all();

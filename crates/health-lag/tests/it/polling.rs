@@ -124,8 +124,8 @@ async fn a_failed_poll_is_an_error_and_adds_no_sample() {
         (None, 1),
         (Some("no host in redis://***@db/1; see"), 1),
         (Some("the source did not respond within 5s"), 1),
-        (Some("the poll panicked: no such table"), 1),
-        (Some("the poll panicked: before the future"), 1),
+        (Some("the poll panicked"), 1),
+        (Some("the poll panicked"), 1),
         (None, 2),
     ] {
         let state = next(&mut watch).await;

@@ -22,7 +22,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::critical::await_permission;
 use crate::error::{Error, task_result};
-use crate::report::{Cause, Reason};
+use crate::report::{Failure, Reason};
 use crate::state::{Inner, Workers};
 use crate::step::Step;
 
@@ -43,7 +43,7 @@ struct Supervisor {
     all: Arc<Workers>,
     /// Whether the worker occupies a thread now.
     is_polled: AtomicBool,
-    result: SetOnce<Result<(), String>>,
+    result: SetOnce<Result<(), Failure>>,
 }
 
 /// Starts the worker, and adds the step that stops it.
@@ -102,7 +102,8 @@ where
     let mut step = Step::new(supervisor.name.clone(), |_| async move {
         supervisor.worker.stop();
         let _ = supervision.await;
-        Ok(supervisor.result.wait().await.clone()?)
+        let result = supervisor.result.wait().await;
+        Ok(result.clone().map_err(|failure| failure.to_string())?)
     });
     step.abort_hint = Some(IGNORED_STOP);
     step.task = Some(running);
@@ -132,9 +133,9 @@ impl Supervisor {
             Ok(Ok(())) if self.may_return() => {
                 let _ = self.result.set(Ok(()));
             }
-            Ok(Ok(())) => self.fail(task::id(), "returned before the shutdown"),
-            Ok(Err(error)) => self.fail(task::id(), &format!("failed: {error}")),
-            Err(panic) => self.fail(task::id(), &format!("panicked: {panic}")),
+            Ok(Ok(())) => self.fail(task::id(), "returned before the shutdown", None),
+            Ok(Err(error)) => self.fail(task::id(), "failed", Some(&error)),
+            Err(panic) => self.fail(task::id(), "panicked", Some(&panic)),
         }
     }
 
@@ -162,17 +163,18 @@ impl Supervisor {
         };
         shutdown.critical.confirmed.fetch_add(1, Ordering::Relaxed);
         // The restart comes first, so that the failure is logged once, unless a guard delays the restart.
+        let text = failure.to_string();
         let restart = async {
             tokio::select! {
                 biased;
                 _ = shutdown.progress.wait() => {}
-                () = await_permission(&shutdown, &self.name, failure) => {
-                    shutdown.begin(Reason::Worker(failure.clone()));
+                () = await_permission(&shutdown, &self.name, &text) => {
+                    shutdown.begin(failure.cause(Reason::Worker, None));
                 }
             }
         };
         let report = async {
-            shutdown.report_failure(&reporter, failure.clone(), Reason::Worker(failure.clone()));
+            shutdown.report_failure(&reporter, failure, Reason::Worker);
             reporter.freeze();
         };
         futures_util::future::join(restart, report).await;
@@ -199,7 +201,7 @@ impl Supervisor {
                 return;
             };
             if runtime_stall(&shutdown.health) >= BLOCKED_AFTER {
-                shutdown.begin(Reason::Worker(failure.clone()));
+                shutdown.begin(failure.cause(Reason::Worker, None));
                 if let Some(progress) = shutdown.progress.get()
                     && matches!(progress.reason, Reason::Worker(_))
                 {
@@ -214,19 +216,20 @@ impl Supervisor {
         self.all.has_hung.store(true, Ordering::Relaxed);
         let timeout = self.timeout;
         let how = format!("is hung: it has not called `beat` or `idle` for {timeout:?}");
-        self.fail(task, &how);
+        self.fail(task, &how, None);
     }
 
     /// Records the failure of the worker, which runs as `task`. Only its first failure counts.
-    fn fail(&self, task: task::Id, how: &str) {
+    fn fail(&self, task: task::Id, how: &str, error: Option<&str>) {
         if let Some(shutdown) = self.shutdown.upgrade() {
-            let failure = shutdown
-                .health
-                .redact(&format!("worker `{}` {how}", self.name));
-            let _ = self.all.failure.set(Cause {
-                reason: Reason::Worker(failure.clone()),
-                failed_task: Some(task),
-            });
+            let failure = Failure {
+                summary: format!("worker `{}` {how}", self.name),
+                error: error.map(|error| shutdown.health.redact(error)),
+            };
+            let _ = self
+                .all
+                .failure
+                .set(failure.cause(Reason::Worker, Some(task)));
             let _ = self.result.set(Err(failure));
         }
     }

@@ -23,6 +23,7 @@ mod process;
 mod rate;
 mod readme;
 mod recovery;
+mod secrets;
 #[allow(
     clippy::duration_suboptimal_units,
     reason = "the guides support Rust 1.88"
