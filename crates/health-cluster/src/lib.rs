@@ -125,6 +125,9 @@
 //!   store is down. It needs a crypto provider: `ring` or `aws-lc-rs`, whichever the service has.
 //! - `recovery` adds `Cluster::register_recovery`, which runs recovery actions, and `Cluster::serve_agent`, which gives
 //!   HAProxy a weight for each member.
+//!
+//! `admin`, `config` and `recovery` are **experimental**: their API and their records in the store may change in any
+//! minor release.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "admin")]

@@ -52,7 +52,7 @@
 //! [`details`](HealthServiceBuilder::details) to show everything to every client, or
 //! [`details_with_token`](HealthServiceBuilder::details_with_token) to show it only to clients that send a bearer
 //! token. A [`HealthServer`] shows everything unless you set a token or
-//! [`status_only`](HealthServiceBuilder::status_only). The error that caused a failure is logged, but never served.
+//! [`status_only`](HealthServiceBuilder::status_only). An error or panic of your code is logged, but never served.
 //!
 //! A [`HealthServer`] also limits slow and hostile clients, as `docs/limits.md` in the repository describes.
 //!
@@ -75,7 +75,7 @@
 //! | feature | what it adds | dependencies |
 //! |---|---|---|
 //! | `actix` | the `actix` module, with a middleware for actix-web | `actix-web` without its default features |
-//! | `admin` | the `admin` module, with commands for operators; enables `server` | `hex`, `ring`, `tokio-rustls` |
+//! | `admin` | the experimental `admin` module, with commands for operators; enables `server` | `hex`, `ring`, `tokio-rustls` |
 //! | `ring`, `aws-lc-rs` | a crypto provider for the TLS of `admin` | that provider of `rustls` |
 //! | `axum` | the [`axum`](mod@axum) module, with `with_health` | `axum` without its default features |
 //! | `metrics` | `metrics::publish`, for the facade of the `metrics` crate | `async-trait`, `metrics` |
