@@ -47,10 +47,10 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// let damage = SqliteCheck::new("/var/lib/shop/shop.db")
 ///     .enable_quick_check()
 ///     .named("sqlite-damage")
-///     .interval(Duration::from_hours(1))
+///     .interval(Duration::from_secs(3600))
 ///     // An unhealthy check is retried sooner, and each run reads the whole file.
-///     .min_interval(Duration::from_mins(15))
-///     .timeout(Duration::from_mins(5));
+///     .min_interval(Duration::from_secs(15 * 60))
+///     .timeout(Duration::from_secs(5 * 60));
 /// ```
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
