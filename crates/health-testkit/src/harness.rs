@@ -12,6 +12,8 @@ use health_core::{Check, CheckContext, CheckState, Error, Health, Outcome, Regis
 
 /// Long enough for the slowest machine; only a failing test reaches it.
 pub const WAIT_LIMIT: Duration = Duration::from_mins(1);
+/// How long a server may take to start. On a busy machine, kube-apiserver needs more than a minute.
+pub const START_LIMIT: Duration = Duration::from_mins(5);
 /// The pause before a condition is evaluated again.
 const PAUSE: Duration = Duration::from_millis(10);
 /// After this many runs a check has allocated everything that it keeps.
@@ -132,10 +134,15 @@ impl Check for Recorded {
 }
 
 /// Waits until a condition holds.
-pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
+pub fn until(what: &str, holds: impl FnMut() -> bool) {
+    until_within(WAIT_LIMIT, what, holds);
+}
+
+/// Like [`until`], with another limit.
+pub(crate) fn until_within(limit: Duration, what: &str, mut holds: impl FnMut() -> bool) {
     let begin = Instant::now();
     while !holds() {
-        assert!(begin.elapsed() < WAIT_LIMIT, "timed out waiting for {what}");
+        assert!(begin.elapsed() < limit, "timed out waiting for {what}");
         std::thread::sleep(PAUSE);
     }
 }

@@ -11,7 +11,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts};
 
 use crate::authority::Identity;
-use crate::harness::{WAIT_LIMIT, run_command};
+use crate::harness::{START_LIMIT, run_command};
 use crate::server::{PASSWORD, Server};
 use crate::template::DataTemplate;
 
@@ -164,7 +164,7 @@ pub async fn admin(port: u16) -> Conn {
     loop {
         match Conn::new(Opts::from_url(&address).unwrap()).await {
             Ok(conn) => return conn,
-            Err(error) => assert!(begin.elapsed() < WAIT_LIMIT, "cannot connect: {error}"),
+            Err(error) => assert!(begin.elapsed() < START_LIMIT, "cannot connect: {error}"),
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tokio_postgres::{Client, NoTls};
 
 use crate::authority::Identity;
-use crate::harness::{WAIT_LIMIT, run_command};
+use crate::harness::{START_LIMIT, run_command};
 use crate::server::{PASSWORD, Server};
 use crate::template::DataTemplate;
 
@@ -108,7 +108,7 @@ pub async fn admin(port: u16) -> Client {
     loop {
         match open(&address).await {
             Ok(client) => return client,
-            Err(error) => assert!(begin.elapsed() < WAIT_LIMIT, "no admin: {error:?}"),
+            Err(error) => assert!(begin.elapsed() < START_LIMIT, "no admin: {error:?}"),
         }
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }

@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 pub use crate::assertions::PASSWORD;
-use crate::harness::until;
+use crate::harness::{START_LIMIT, until, until_within};
 
 /// Makes the command of a server from its directory and its port.
 type MakeCommand = dyn Fn(&Path, u16) -> Command + Send;
@@ -96,7 +96,7 @@ impl Server {
 
     /// Starts the server again, with the same port and directory.
     pub fn restart(&mut self) {
-        until("the server's return", || {
+        until_within(START_LIMIT, "the server's return", || {
             self.child = spawn(&self.command, self.directory.path(), self.port);
             wait_until_ready(&mut self.child, self.port, self.is_ready)
         });
@@ -206,7 +206,7 @@ fn log_path(directory: &Path) -> PathBuf {
 /// Waits until the server answers; `false` if it ends before.
 fn wait_until_ready(child: &mut Child, port: u16, is_ready: IsReady) -> bool {
     let mut answered = false;
-    until("the server", || {
+    until_within(START_LIMIT, "the server", || {
         answered = is_ready(port);
         answered || child.try_wait().unwrap().is_some()
     });

@@ -74,10 +74,9 @@ enum Fault {
     StoppedServer(f64),
 }
 
-const SCENARIOS: [Scenario; 9] = [
+const SCENARIOS: [Scenario; 7] = [
     Scenario::Load(NORMAL_LOAD),
     Scenario::Load(2.0),
-    Scenario::Load(5.0),
     Scenario::Fault(Fault::Leak),
     Scenario::Fault(Fault::Silence {
         give_up_after: None,
@@ -87,15 +86,22 @@ const SCENARIOS: [Scenario; 9] = [
     }),
     Scenario::Fault(Fault::RefusedLogins),
     Scenario::Fault(Fault::StoppedServer(NORMAL_LOAD)),
+];
+
+/// These run only with real timings. Under their load, a login on a busy machine outlasts the scaled timeout of a check.
+const SOAK_SCENARIOS: [Scenario; 2] = [
+    Scenario::Load(5.0),
     Scenario::Fault(Fault::StoppedServer(5.0)),
 ];
 
+fn is_soak() -> bool {
+    std::env::var_os("HEALTH_SOAK").is_some()
+}
+
 /// Converts the seconds of a scenario into real time.
 pub fn seconds(count: u32) -> Duration {
-    match std::env::var_os("HEALTH_SOAK") {
-        Some(_) => Duration::from_secs(1) * count,
-        None => Duration::from_millis(400) * count,
-    }
+    let second_ms = if is_soak() { 1_000 } else { 400 };
+    Duration::from_millis(second_ms) * count
 }
 
 fn seconds_since(start: Instant) -> u32 {
@@ -106,11 +112,15 @@ fn seconds_since(start: Instant) -> u32 {
 ///
 /// `cargo xtask soak` selects tests by name, so the name of the calling test must contain `agrees_with_requests`.
 pub fn run<P: PoolUnderTest>() {
+    let mut scenarios = SCENARIOS.to_vec();
+    if is_soak() {
+        scenarios.extend(SOAK_SCENARIOS);
+    }
     // Starting the servers takes the CPU that the scenarios need.
-    let started = Barrier::new(SCENARIOS.len());
+    let started = Barrier::new(scenarios.len());
     let test = std::thread::current().name().unwrap_or_default().to_owned();
     std::thread::scope(|scope| {
-        for scenario in SCENARIOS {
+        for scenario in scenarios {
             let name = format!("{test}, {scenario:?}");
             let thread = std::thread::Builder::new().name(name.clone());
             let started = &started;

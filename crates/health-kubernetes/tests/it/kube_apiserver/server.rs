@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use health_kubernetes::KubernetesStore;
 use health_testkit::authority::Authority;
-use health_testkit::harness::WAIT_LIMIT;
+use health_testkit::harness::{START_LIMIT, WAIT_LIMIT};
 use health_testkit::server::{PASSWORD, Server, free_port};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{ApiResource, DynamicObject, PostParams};
@@ -43,7 +43,7 @@ impl ApiServer {
         };
         let admin = Client::try_from(server.kubeconfig("default", PASSWORD)).unwrap();
         let ready = || http::Request::get("/readyz").body(Vec::new()).unwrap();
-        wait_for("the API server", async || {
+        wait_within(START_LIMIT, "the API server", async || {
             admin.request_text(ready()).await.is_ok()
         })
         .await;
@@ -196,9 +196,13 @@ pub(super) async fn create(client: &Client, yaml: &str) {
 }
 
 pub(super) async fn wait_for(what: &str, holds: impl AsyncFn() -> bool) {
+    wait_within(WAIT_LIMIT, what, holds).await;
+}
+
+async fn wait_within(limit: Duration, what: &str, holds: impl AsyncFn() -> bool) {
     let begin = Instant::now();
     while !holds().await {
-        assert!(begin.elapsed() < WAIT_LIMIT, "timed out waiting for {what}");
+        assert!(begin.elapsed() < limit, "timed out waiting for {what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
