@@ -30,6 +30,7 @@ jobs:
           apt-get install -y python3-venv chrony
           # The runner's AppArmor profile applies by path, and would hide the tests' configuration from chronyd.
           mv /usr/sbin/chronyd /usr/local/sbin/ && ln -s /usr/local/sbin/chronyd /usr/sbin/
+      - uses: Swatinem/rust-cache@v2
       # Provides kube-apiserver.
       - uses: mamba-org/setup-micromamba@v2
       - if: github.event_name != 'schedule'
@@ -47,9 +48,40 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup component add clippy
+      - uses: Swatinem/rust-cache@v2
       - run: cargo xtask release-check features
 
-  # The default members, whose tests need only a Rust toolchain.
+  # The oldest supported Rust, with the oldest and the newest dependencies.
+  oldest-rust:
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          rustup toolchain install 1.88 --profile minimal --no-self-update
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo xtask release-check oldest newest
+
+  # Also runs on the schedule, because an advisory can appear without a change of ours.
+  advisories:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: cargo-deny
+      - run: cargo deny check advisories
+
+  # The default members, whose tests need only a Rust toolchain and a C compiler.
   test:
     if: github.event_name != 'schedule'
     strategy:
@@ -63,6 +95,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install 1.95 --profile minimal --no-self-update
+      - uses: Swatinem/rust-cache@v2
       # The tests of connection limits open more files than macOS allows by default.
       - run: |
           if [ "$RUNNER_OS" = macOS ]; then ulimit -n 10240; fi
