@@ -31,9 +31,6 @@ struct Flags {
     /// The file that orders are appended to [default: orders.journal in the temporary directory]
     #[arg(long, value_name = "PATH")]
     journal: Option<PathBuf>,
-    /// An additional check that fails while PATH is missing; may be repeated
-    #[arg(long, value_name = "NAME=PATH[:critical]")]
-    file_check: Vec<String>,
     /// How long requests are still served after SIGTERM
     #[arg(long, default_value = "5s", value_parser = humantime::parse_duration)]
     drain_delay: Duration,
@@ -56,10 +53,7 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
         .map_err(|error| format!("cannot open {}: {error}", path.display()))?;
 
     let health = Health::new();
-    health.register(file_exists("journal", path).critical())?;
-    for text in &flags.file_check {
-        health.register(file_check(text)?)?;
-    }
+    health.register(journal_exists(path).critical())?;
     let shutdown = Shutdown::builder(&health)
         .drain_delay(flags.drain_delay)
         .install()?;
@@ -112,21 +106,10 @@ async fn write_orders(
     Ok(journal.flush().await?)
 }
 
-fn file_exists(name: &str, path: PathBuf) -> Registration {
-    let check = check_fn_with_state(name, path, |path| async move {
+fn journal_exists(path: PathBuf) -> Registration {
+    let check = check_fn_with_state("journal", path, |path| async move {
         tokio::fs::metadata(path).await?;
         Ok(())
     });
     check.interval(Duration::from_secs(1))
-}
-
-/// Reads `NAME=PATH[:critical]`.
-fn file_check(text: &str) -> Result<Registration, Box<dyn Error>> {
-    let (name, path) = text
-        .split_once('=')
-        .ok_or("--file-check: expected NAME=PATH[:critical]")?;
-    Ok(match path.strip_suffix(":critical") {
-        Some(path) => file_exists(name, path.into()).critical(),
-        None => file_exists(name, path.into()),
-    })
 }

@@ -15,7 +15,7 @@ pub(crate) fn start(
     lag: &LagMonitor,
     apply_time: Duration,
 ) -> Result<(), LagError> {
-    let follower = lag.register_follower_of("replica", "leader")?;
+    let follower = lag.register_follower_of("replica", "primary")?;
     push(&follower, 0, 0);
     health.spawn(async move {
         let log = watch::Sender::new(0);

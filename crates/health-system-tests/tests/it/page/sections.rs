@@ -213,7 +213,7 @@ fn the_lag_of_the_replica_is_shown() {
             .until("document.querySelector('#sections .chart .measured')?.getAttribute('d')")
             .await;
         let shown = browser.text("#sections").await;
-        for part in ["Replication lag", "replica", "leader", "critical 30 s"] {
+        for part in ["Replication lag", "replica", "primary", "critical 30 s"] {
             assert!(shown.contains(part), "{part}: {shown}");
         }
         // The replica is caught up, so its forecast has no interval.

@@ -106,14 +106,14 @@ impl Service {
         let mut probes = vec![self.is_ready()];
         let (stop, stopped) = mpsc::channel();
         let address = self.address.clone();
-        let prober = thread::Builder::new().spawn(move || {
+        let thread = thread::Builder::new().spawn(move || {
             while stopped.recv_timeout(PROBE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 probes.extend(probe(&address));
             }
             probes.dedup();
             probes
         });
-        self.prober = Some((stop, prober.unwrap()));
+        self.prober = Some((stop, thread.unwrap()));
         self
     }
 
