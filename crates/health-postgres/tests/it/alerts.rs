@@ -9,6 +9,7 @@ use health_testkit::postgres::{address, admin, admin_address, end, start, start_
 use health_testkit::server::{Server, free_port};
 use rustix::process::Signal;
 
+use crate::lag::wait_until_true;
 use crate::{run, set};
 
 fn by_primary(primary: &Server) -> Pager {
@@ -71,6 +72,8 @@ async fn an_outage_rings_once_until_it_is_over_and_a_restart_does_not() {
     let slot = "SELECT pg_create_physical_replication_slot('b')";
     run(&admin(primary.port).await, slot).await;
     set(&on_standby, "primary_slot_name", "b").await;
+    let uses_slot = "SELECT active FROM pg_replication_slots";
+    wait_until_true(&admin(primary.port).await, uses_slot).await;
     let mut old = Pagers::start(&primary, &standby);
     old.settle().await;
 
