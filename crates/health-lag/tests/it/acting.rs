@@ -307,10 +307,15 @@ async fn the_throttle_backs_off_while_no_batch_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn positions_that_may_hide_missing_data_admit_no_read_and_raise_no_alarm() {
-    for (sample, readable, has_write) in [
-        (idle().copying(true), "b", false),
-        (idle().possible_lag(secs(5)), "b", true),
-        (idle().contiguous(99), "ab", false),
+    for (sample, readable, has_write, status) in [
+        (idle().copying(true), "b", false, CheckStatus::Degraded),
+        (
+            idle().possible_lag(secs(5)),
+            "b",
+            true,
+            CheckStatus::Healthy,
+        ),
+        (idle().contiguous(99), "ab", false, CheckStatus::Healthy),
     ] {
         let (health, monitor, source, _) = polled().await;
         source.set(&[("a", sample), ("b", idle())]);
@@ -319,10 +324,7 @@ async fn positions_that_may_hide_missing_data_admit_no_read_and_raise_no_alarm()
         let result = monitor.follower("a").unwrap().wait_for(100, MOMENT).await;
         assert_eq!(result.is_ok(), has_write, "{sample:?}");
         assert_eq!(alert_log(&monitor), [""; 0]);
-        assert_eq!(
-            health.check_state("lag").unwrap().status(),
-            CheckStatus::Healthy
-        );
+        assert_eq!(health.check_state("lag").unwrap().status(), status);
     }
 }
 

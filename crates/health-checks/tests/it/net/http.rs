@@ -26,7 +26,7 @@ async fn the_response_determines_the_status() {
     let server = nginx::plain(LOCATIONS);
     let at = |path| http(server.port, path);
     for (check, status, words) in [
-        (at("/ok"), CheckStatus::Healthy, "/ok returned 200"),
+        (at("/ok"), CheckStatus::Healthy, "returned 200"),
         (
             at("/ok").body_contains("status: ok"),
             CheckStatus::Healthy,
@@ -77,7 +77,7 @@ async fn the_response_determines_the_status() {
         (
             at("/moved").max_redirects(1),
             CheckStatus::Healthy,
-            "returned 200 at http://",
+            "returned 200",
         ),
     ] {
         let state = run_once(check).await;

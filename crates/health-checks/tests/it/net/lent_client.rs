@@ -107,7 +107,8 @@ async fn its_redirects_and_its_pool_are_used() {
     );
     let url = local(server.port);
     let state = run_once(check(builder(), &url)).await;
-    assert!(state.message().ends_with(&format!("200 at {url}new")));
+    let origin = url.trim_end_matches('/');
+    assert_eq!(state.message(), format!("GET {origin} returned 200"));
     let state = run_once(check(builder().redirect(Policy::none()), &url)).await;
     assert_unhealthy(&state, "returned 302");
 
