@@ -302,7 +302,8 @@ impl Shutdown {
     /// Begins the shutdown, unless it has begun already.
     ///
     /// Use it when the service has finished its work, or in a test instead of a signal. `reason` appears in the log
-    /// and the report. It does not count as a failure, so the exit code is 0 if all steps succeed.
+    /// and the report, and clients that may see the details can read it. It does not count as a failure, so the exit
+    /// code is 0 if all steps succeed.
     ///
     /// Readiness has failed by the time this returns. It can be called from any thread.
     pub fn request(&self, reason: impl Into<String>) {

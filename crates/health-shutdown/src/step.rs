@@ -235,7 +235,7 @@ impl StepContext {
     /// Records a note on the step's progress.
     ///
     /// If the step fails or is aborted, the report shows how far it came. Only the first 256 bytes of the last note
-    /// are kept.
+    /// are kept. Clients that may see the details can read the note.
     pub fn progress(&self, note: impl Into<Cow<'static, str>>) {
         let note = truncate(&self.progress.redact(&note.into()), MAX_NOTE).to_owned();
         self.progress

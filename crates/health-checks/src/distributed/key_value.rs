@@ -36,21 +36,21 @@ pub trait KeyValue: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Returns the client's error.
+    /// Returns the client's error, which the check's message quotes.
     async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError>;
 
     /// Returns the value of `key`, or `None` if the key does not exist.
     ///
     /// # Errors
     ///
-    /// Returns the client's error.
+    /// Returns the client's error, which the check's message quotes.
     async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError>;
 
     /// Deletes `key`. Deleting a key that does not exist succeeds.
     ///
     /// # Errors
     ///
-    /// Returns the client's error.
+    /// Returns the client's error, which the check's message quotes.
     async fn delete(&self, key: &str) -> Result<(), BoxError>;
 
     /// Returns whether the client's pool has no free connection, and operations on its connections still succeed.

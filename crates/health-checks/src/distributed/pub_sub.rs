@@ -36,14 +36,14 @@ pub trait PubSub: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Returns the client's error.
+    /// Returns the client's error, which the check's message quotes.
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError>;
 
     /// Publishes `message` on `topic`.
     ///
     /// # Errors
     ///
-    /// Returns the client's error.
+    /// Returns the client's error, which the check's message quotes.
     async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError>;
 }
 
@@ -55,7 +55,7 @@ pub trait Messages: Send {
     ///
     /// # Errors
     ///
-    /// Returns the client's error.
+    /// Returns the client's error, which the check's message quotes.
     async fn next(&mut self) -> Result<Option<Vec<u8>>, BoxError>;
 
     /// Ends the subscription, and waits until the server has removed it. The default only drops the subscription, which
@@ -63,7 +63,7 @@ pub trait Messages: Send {
     ///
     /// # Errors
     ///
-    /// Returns the client's error.
+    /// Returns the client's error, which the check's message quotes.
     async fn close(self: Box<Self>) -> Result<(), BoxError> {
         Ok(())
     }

@@ -248,6 +248,10 @@ impl Runner {
             Some(error) => format!("{outcome}: {error}"),
             None => outcome.to_owned(),
         };
+        if let Some(error) = error {
+            let error = self.shared.context.redaction.line(error);
+            tracing::warn!(check = symptom.check, error, "a recovery action {outcome}");
+        }
         self.shared
             .audit(&self.shared.me.name, &what, &result, &summary);
         self.show(|state| {

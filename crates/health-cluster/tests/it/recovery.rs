@@ -62,7 +62,7 @@ async fn the_leader_acts_once_per_cooldown_across_a_failover() {
 async fn a_faulty_action_harms_nothing() {
     let panics = || Recovery::on_exhaustion("memory", |_| async { panic!("a bug") });
     for (recovery, result) in [
-        (panics(), "panicked: a bug"),
+        (panics(), "panicked"),
         (panics().dry_run(), "dry run"),
         (
             Recovery::on_exhaustion("memory", |_| pending()),

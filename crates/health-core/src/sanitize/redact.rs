@@ -156,7 +156,7 @@ impl Redaction {
     /// Whether `key` is the name of a header such as `x-api-key`, which is no word of prose.
     fn is_secret_header(&self, key: &str) -> bool {
         let key = key.to_ascii_lowercase();
-        key == "api-key" || key.starts_with("x-") && self.is_secret_number(&key)
+        key.ends_with("api-key") || key.starts_with("x-") && self.is_secret_number(&key)
     }
 }
 
@@ -476,7 +476,7 @@ mod tests {
                 "X-Goog-Api-Key:***\r\nhost: a",
             ),
             ("x-auth-token: Bearer hunter2", "x-auth-token: ***"),
-            ("api-key: hunter2", "api-key: ***"),
+            ("DD-API-KEY: hunter2", "DD-API-KEY: ***"),
         ] {
             assert_eq!(Redaction::default().text(text), expected);
         }

@@ -12,7 +12,7 @@ use health_core::model::ReadinessOverride;
 use super::failures::{CheckObservation, FIRST_RETRY, FailureTracker};
 use super::policy::CriticalPolicy;
 use crate::clock;
-use crate::report::Reason;
+use crate::report::{Failure, Reason};
 use crate::state::Inner;
 
 /// The checks are observed ten times within the time of the policy, within these limits.
@@ -75,19 +75,20 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
 }
 
 /// Waits until the guards permit the restart for a failed worker, or until their veto times out.
-pub(super) async fn await_permission(shutdown: &Inner, worker: &str, message: &str) {
+pub(super) async fn await_permission(shutdown: &Inner, worker: &str, cause: &Failure) {
     let Some(policy) = &shutdown.policy else {
         return;
     };
     let since = clock::instant();
-    let mut failure = CriticalFailure::new(&shutdown.health.report().node_id, worker, message);
+    let mut failure =
+        CriticalFailure::new(&shutdown.health.report().node_id, worker, &cause.summary);
     let permission = async {
         if !policy.guards(&shutdown.health).is_empty() {
             // Lets the supervisor report the failure before a guard reads the node's state.
             tokio::task::yield_now().await;
         }
         while let Err(veto) = consult_guards(&policy.guards(&shutdown.health), &failure).await {
-            record_veto(shutdown, &veto, FIRST_RETRY, message.to_owned());
+            record_veto(shutdown, &veto, FIRST_RETRY, cause.to_string());
             tokio::time::sleep(FIRST_RETRY).await;
             failure.lasted = clock::instant().saturating_duration_since(since);
         }

@@ -163,12 +163,11 @@ impl Supervisor {
         };
         shutdown.critical.confirmed.fetch_add(1, Ordering::Relaxed);
         // The restart comes first, so that the failure is logged once, unless a guard delays the restart.
-        let text = failure.to_string();
         let restart = async {
             tokio::select! {
                 biased;
                 _ = shutdown.progress.wait() => {}
-                () = await_permission(&shutdown, &self.name, &text) => {
+                () = await_permission(&shutdown, &self.name, failure) => {
                     shutdown.begin(failure.cause(Reason::Worker, None));
                 }
             }

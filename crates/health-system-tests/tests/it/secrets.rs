@@ -9,7 +9,6 @@ use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use axum::response::Redirect;
 use axum::routing::get;
-use futures_util::StreamExt;
 use health_checks::http::HttpCheck;
 use health_cluster::{Cluster, Job, MemoryStore, Recovery};
 use health_core::extension::{CriticalFailure, Guard, Veto};
@@ -51,30 +50,29 @@ fn panic(part: &str) -> Result<(), BoxError> {
     panic!("{}", cause(part))
 }
 
+/// The whole body of a response.
+async fn fetch(health: &Health, uri: &str) -> String {
+    let app = Router::new().with_health(HealthService::builder(health).details());
+    let request = Request::get(uri).body(Body::empty()).unwrap();
+    let body = app.oneshot(request).await.unwrap().into_body();
+    String::from_utf8(to_bytes(body, usize::MAX).await.unwrap().into()).unwrap()
+}
+
 /// The responses of all endpoints that have details, in all formats.
 async fn everything_served(health: &Health) -> String {
-    let app = Router::new().with_health(HealthService::builder(health).details());
     let fixed = "health readyz livez startupz metrics actuator/health health/checks health/summary health/cluster \
         health/ui/state health/extensions/shutdown health/extensions/lag health/extensions/recovery";
     let mut paths: Vec<_> = fixed.split(' ').map(str::to_owned).collect();
     for check in &health.report().checks {
         paths.extend(["checks", "history"].map(|kind| format!("health/{kind}/{}", check.name())));
     }
-    let get = async |uri: String| {
-        let request = Request::get(uri).body(Body::empty()).unwrap();
-        app.clone().oneshot(request).await.unwrap().into_body()
-    };
     let mut served = Vec::new();
     for path in paths {
         for format in FORMATS {
-            let body = get(format!("/{path}?verbose&format={format}")).await;
-            served.extend(to_bytes(body, usize::MAX).await.unwrap());
-            served.push(b'\n');
+            served.push(fetch(health, &format!("/{path}?verbose&format={format}")).await);
         }
     }
-    let mut events = get("/health/events".into()).await.into_data_stream();
-    served.extend(events.next().await.into_iter().flatten().flatten());
-    String::from_utf8(served).unwrap()
+    served.join("\n")
 }
 
 /// Asserts that the endpoints say what has failed, and that none has the secret.
@@ -87,7 +85,7 @@ async fn assert_not_served(health: &Health, expected: &[&str]) {
     }
 }
 
-/// Runs the shutdown, and searches the endpoints during its last step.
+/// Runs the shutdown, and searches its events, and the endpoints during its last step.
 async fn search_during(health: &Health, shutdown: &Shutdown, expected: &[&str]) -> ShutdownReport {
     let (reached, is_reached) = oneshot::channel();
     let (release, is_released) = oneshot::channel();
@@ -101,12 +99,19 @@ async fn search_during(health: &Health, shutdown: &Shutdown, expected: &[&str]) 
         assert_not_served(health, expected).await;
         release.send(()).unwrap();
     };
-    tokio::join!(shutdown.run(), search).0
+    let (events, report, ()) =
+        tokio::join!(fetch(health, "/health/events"), shutdown.run(), search);
+    assert!(
+        events.contains("event: ") && !events.contains(SECRET),
+        "{events}"
+    );
+    report
 }
 
 async fn assert_logged(log: &Log, part: &str) {
     let cause = cause(part);
-    until_async(&cause, || log.text().contains(&cause)).await;
+    let is_prominent = |line: &String| line.contains(" WARN ") || line.contains(" ERROR ");
+    until_async(&cause, || log.lines_with(&cause).iter().any(is_prominent)).await;
 }
 
 fn spawn(
@@ -342,10 +347,7 @@ async fn a_job_or_a_document_with_a_name_like_a_secret_is_served() {
     health.start().unwrap();
     sleep(Duration::from_mins(1)).await;
 
-    let app = Router::new().with_health(HealthService::builder(&health).details());
-    let request = Request::get("/health/cluster").body(Body::empty()).unwrap();
-    let body = to_bytes(app.oneshot(request).await.unwrap().into_body(), usize::MAX).await;
-    let state: Value = serde_json::from_slice(&body.unwrap()).unwrap();
+    let state: Value = serde_json::from_str(&fetch(&health, "/health/cluster").await).unwrap();
     let member = &state["members"][0];
     assert_eq!(member["jobs"][0]["name"], "refresh-tokens", "{state}");
     assert!(
