@@ -197,6 +197,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_late_start_reserves_at_most_half_of_what_is_left() {
+        let secs = Duration::from_secs;
+        for (elapsed, expected) in [(0, 5), (15, 5), (21, 2), (30, 0)] {
+            assert_eq!(reserve_after(secs(25), secs(elapsed)), secs(expected));
+        }
+    }
+
+    #[test]
     fn the_limits_of_a_step() {
         use Phase::{Announce, DrainInFlight, Flush, StopIntake, StopServices};
         let all = Some(u64::MAX);
