@@ -16,7 +16,7 @@ use {
 };
 
 use crate::NAME;
-use crate::connection::dedicated::{DedicatedConnection, PostgresConnector};
+use crate::connection::dedicated::{DedicatedConnection, PostgresConnector, is_refusal};
 use crate::connection::{READ_ONLY, Target, TextRow, timeouts};
 
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -327,10 +327,8 @@ impl Store for PostgresStore {
 
 /// Decides whether an operator must act. The message starts with `subject`.
 fn store_error(error: ServerError, subject: &str) -> StoreError {
-    let is_refused = error.kind().is_permanent()
-        // A refusal makes the member back off. Each attempt would cost the exhausted server a process.
-        || *error.kind() == ErrorKind::TooManyConnections
-        || sqlstate(&error).is_some_and(|code| WRONG_SCHEMA.contains(&code));
+    let is_refused =
+        is_refusal(&error) || sqlstate(&error).is_some_and(|code| WRONG_SCHEMA.contains(&code));
     if is_refused {
         StoreError::Refused(error.into_error(subject))
     } else {

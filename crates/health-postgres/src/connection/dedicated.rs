@@ -127,7 +127,7 @@ impl Slot {
         }
         match self.connecting.join_next().await {
             Some(Ok(Ok(session))) => self.idle.keep(session),
-            Some(Ok(Err(error))) if error.kind().is_permanent() => return Err(error),
+            Some(Ok(Err(error))) if is_refusal(&error) => return Err(error),
             // Any other error of an earlier call may be out of date.
             _ => {}
         }
@@ -153,6 +153,12 @@ impl Slot {
             self.idle.keep(session);
         }
     }
+}
+
+/// Whether the caller should back off after this error. On a server without free connections, each further attempt
+/// would cost a process.
+pub(crate) fn is_refusal(error: &ServerError) -> bool {
+    error.kind().is_permanent() || *error.kind() == ErrorKind::TooManyConnections
 }
 
 /// Whether the connection can take another query after this response.

@@ -108,11 +108,15 @@ async fn a_session_that_pgbouncer_shares_keeps_its_settings() {
 
 async fn assert_refused(address: &str, words: &str) {
     for store in stores(address) {
-        let error = retry(async || store.get(LEADER).await.err()).await;
-        assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
-        assert!(error.to_string().contains(words), "{error}");
-        assert!(!format!("{error:?}").contains(PASSWORD), "{error:?}");
+        assert_store_refused(&store, words).await;
     }
+}
+
+async fn assert_store_refused(store: &PostgresStore, words: &str) {
+    let error = retry(async || store.get(LEADER).await.err()).await;
+    assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+    assert!(error.to_string().contains(words), "{error}");
+    assert!(!format!("{error:?}").contains(PASSWORD), "{error:?}");
 }
 
 #[tokio::test]
@@ -129,17 +133,19 @@ async fn a_refused_login_is_reported_even_if_it_takes_longer_than_a_call() {
 }
 
 #[tokio::test]
-async fn a_server_without_free_connections_refuses() {
+async fn a_server_without_free_connections_refuses_until_it_has_one() {
     let server = postgres::start().await;
-    let owner = postgres::open(&address("postgres", server.port))
-        .await
-        .unwrap();
-    run(&owner, "ALTER ROLE app CONNECTION LIMIT 0").await;
-    assert_refused(
-        &address("app", server.port),
-        "too many connections for role",
-    )
-    .await;
+    let admin = postgres::admin(server.port).await;
+    // The refusal of a busy server arrives after the call has timed out.
+    let slow_port = Proxy::start(server.port, SHORT * 2).1;
+    for port in [server.port, slow_port] {
+        for store in stores(&address("app", port)) {
+            run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
+            assert_store_refused(&store, "too many connections for role").await;
+            run(&admin, "ALTER ROLE app CONNECTION LIMIT -1").await;
+            store.get(LEADER).await.unwrap();
+        }
+    }
     postgres::end(server);
 }
 
