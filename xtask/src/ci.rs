@@ -47,9 +47,9 @@ const STEPS: &[Step] = &[
     step("tidy", &[&debian::GIT], tidy::run),
     step("typos", &[], lint::spelling),
     step("deny", &[], lint::deny),
-    step("clippy", debian::BUILD, lint::clippy),
     step("build", debian::BUILD, test::build),
     step("doctest", debian::BUILD, test::doctest),
+    step("clippy", debian::BUILD, lint::clippy),
     step("features", debian::BUILD, lint::features),
     step("docs", debian::BUILD, lint::docs),
     step("fuzz", &[], fuzz::check),
@@ -60,11 +60,12 @@ const STEPS: &[Step] = &[
 ];
 
 /// The steps that run beside the later ones, with the CPU time that those leave.
-const BACKGROUND: [&str; 5] = ["features", "docs", "fuzz", "services", "readme"];
+const BACKGROUND: [&str; 6] = ["clippy", "features", "docs", "fuzz", "services", "readme"];
 
-/// The steps with these names, in the order of CI. Without names, all steps.
+/// The steps with these names and their prerequisites, in the order of CI. Without names, all steps.
 fn select(names: &[String]) -> Vec<&'static Step> {
-    let wanted = |step: &&Step| names.is_empty() || names.iter().any(|name| name == step.name);
+    let is_named = |step: &str| names.is_empty() || names.iter().any(|name| name == step);
+    let wanted = |step: &&Step| is_named(step.name) || step.name == "build" && is_named("test");
     STEPS.iter().filter(wanted).collect()
 }
 
@@ -136,7 +137,7 @@ mod tests {
 
     #[test]
     fn named_steps_run_once_and_in_the_order_of_ci() {
-        assert_eq!(names(&["test", "fmt", "test"]), ["fmt", "test"]);
+        assert_eq!(names(&["test", "fmt", "test"]), ["fmt", "build", "test"]);
         assert_eq!(names(&[]).len(), STEPS.len());
     }
 

@@ -22,8 +22,9 @@ pub(super) fn build(sh: &Shell) -> Result<()> {
     Ok(cmd!(sh, "cargo {TEST...} --no-run --quiet").run()?)
 }
 
+/// Needs [`build`]. It runs Cargo only once, because a second command would wait for the background steps, which lock
+/// the target folder.
 pub(super) fn test(sh: &Shell) -> Result<()> {
-    build(sh)?;
     // Most tests wait for servers and timers.
     let threads = 2 * available_parallelism().map_or(1, NonZero::get);
     let skip = (!api_server::is_available(sh)).then_some(api_server::SKIP);
