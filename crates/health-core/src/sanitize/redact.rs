@@ -138,13 +138,14 @@ impl Redaction {
         let is_json = before.trim_end().ends_with('"')
             && value.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '[' | '{'));
         let is_authorization = fold(key).ends_with("authorization");
+        let is_file = name.strip_suffix(key)?.ends_with('/');
+        let is_secret_header = self.is_secret_header(key) && !is_file;
         let is_header = key.ends_with("Authorization")
-            || has_scheme(value)
-                && (is_assignment || is_authorization || self.is_secret_header(key))
+            || has_scheme(value) && (is_assignment || is_authorization || is_secret_header)
             || is_authorization && has_token(value);
         let length = if is_header {
             until(value, |c| matches!(c, '\n' | '\r')).len()
-        } else if is_assignment || is_json || self.is_secret_header(key) {
+        } else if is_assignment || is_json || is_secret_header {
             unquoted_length(value)
         } else {
             // A colon after a word is punctuation, as in `auth: connection refused`.
@@ -496,6 +497,7 @@ mod tests {
             "invalid api_key: too short",
             "x-ratelimit-remaining-tokens: 5",
             "x-request-id: 7",
+            "cannot read /run/secrets/stripe-api-key: No such file",
             "auth: [Errno 111] refused",
             "password authentication failed for user \"app\"",
             "bearer authentication is required",
