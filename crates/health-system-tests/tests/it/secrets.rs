@@ -12,7 +12,9 @@ use axum::routing::get;
 use health_checks::http::HttpCheck;
 use health_cluster::{Cluster, Job, MemoryStore, Recovery};
 use health_core::extension::{CriticalFailure, Guard, Veto};
-use health_core::{BoxError, CheckExt, Health, Outcome, ReporterSpec, async_trait, check_fn};
+use health_core::{
+    BoxError, CheckExt, Group, Health, Outcome, ReporterSpec, async_trait, check_fn,
+};
 use health_http::{HealthService, axum::RouterExt};
 use health_lag::{Expected, LagMonitor, LagSource, Readings, SourceError};
 use health_postgres::{ConnectionSource, PostgresCheck};
@@ -61,7 +63,7 @@ async fn fetch(health: &Health, uri: &str) -> String {
 /// The responses of all endpoints that have details, in all formats.
 async fn everything_served(health: &Health) -> String {
     let fixed = "health readyz livez startupz metrics actuator/health health/checks health/summary health/cluster \
-        health/ui/state health/extensions/shutdown health/extensions/lag health/extensions/recovery";
+        health/ui/state health/extensions/shutdown health/extensions/lag health/extensions/recovery health/groups/all";
     let mut paths: Vec<_> = fixed.split(' ').map(str::to_owned).collect();
     for check in &health.report().checks {
         paths.extend(["checks", "history"].map(|kind| format!("health/{kind}/{}", check.name())));
@@ -146,7 +148,7 @@ async fn the_cause_of_a_shutdown_is_in_the_report_and_the_log_but_is_not_served(
                 .install()
                 .unwrap();
             spawn(&shutdown, kind, "first", end);
-            // These fail when the shutdown has begun.
+            // These fail when the shutdown has begun. A second startup task would wait for the first one.
             if kind != "startup task" {
                 spawn(&shutdown, kind, "second", end);
             }
@@ -298,12 +300,14 @@ async fn the_path_of_a_url_and_credentials_in_texts_are_neither_served_nor_logge
         ("down", free_port(), 3),
     ] {
         let check = HttpCheck::new(&format!("http://127.0.0.1:{port}/v{version}/{SECRET}"));
-        health.register(check.max_redirects(1).named(name)).unwrap();
+        let check = check.max_redirects(1).named(name).tag("all");
+        health.register(check).unwrap();
     }
     let text = format!("password={SECRET} https://api/?key={SECRET} x-api-key: {SECRET}");
     let outcome = Outcome::unhealthy(text.clone()).detail("note", text.clone());
     let reporter = ReporterSpec::new("reporter").description(&text);
-    let reporter = health.register_reporter(reporter).unwrap();
+    let reporter = health.register_reporter(reporter.tag("all")).unwrap();
+    health.register_group(Group::tagged("all", "all")).unwrap();
     reporter.report(outcome);
     let idle = |name| check_fn(name, |_| pending::<bool>());
     health

@@ -11,7 +11,7 @@ use health_testkit::harness::block_on;
 use health_testkit::postgres;
 
 use Process::{Exited, Running};
-use Readiness::{Fails, Recovers, Stays};
+use Readiness::{Fails, MayFail, Recovers, Stays};
 use service::{Launcher, Setup};
 
 /// A test server accepts only 30 connections.
@@ -38,8 +38,10 @@ enum Readiness {
     Stays,
     /// The last probe fails.
     Fails,
-    /// The last probe passes. Earlier ones usually fail, but may miss a short failure.
+    /// A probe fails, and the last one passes.
     Recovers,
+    /// The last probe passes. Earlier ones usually fail, but may miss a short failure.
+    MayFail,
 }
 
 impl Readiness {
@@ -47,7 +49,8 @@ impl Readiness {
         match self {
             Stays => probes == [true],
             Fails => probes.last() == Some(&false),
-            Recovers => probes.last() == Some(&true),
+            Recovers => probes.ends_with(&[false, true]),
+            MayFail => probes.last() == Some(&true),
         }
     }
 }
@@ -82,8 +85,8 @@ const ROWS: &[Row] = {
         ("a page is named `live`", page_named_like_a_probe, (0, 0, Running), (1, 0, Running), Stays),
         ("the memory stays nearly full", full_memory, (244, 0, Exited(70)), (244, 0, Running), Fails),
         // We do worse only in that a probe fails for a moment afterwards.
-        ("a handler blocks the runtime", blocked_runtime, (1, 0, Running), (1, 0, Running), Recovers),
-        ("the process is frozen between requests", frozen, (1, 0, Running), (1, 0, Running), Recovers),
+        ("a handler blocks the runtime", blocked_runtime, (1, 0, Running), (1, 0, Running), MayFail),
+        ("the process is frozen between requests", frozen, (1, 0, Running), (1, 0, Running), MayFail),
     ]
 };
 
@@ -92,7 +95,7 @@ const ROWS: &[Row] = {
 const SOAK_ROWS: &[Row] = {
     use scenarios::cpu_load;
     &[
-        ("CPU load on the runtime", |l| cpu_load(l, "GET /compute"), (6_000, 0, Running), (6_000, 0, Running), Recovers),
+        ("CPU load on the runtime", |l| cpu_load(l, "GET /compute"), (6_000, 0, Running), (6_000, 0, Running), MayFail),
         ("CPU load in `spawn_blocking`", |l| cpu_load(l, "GET /compute/blocking"), (6_000, 0, Running), (6_000, 0, Running), Stays),
     ]
 };
