@@ -272,7 +272,7 @@ impl PolledFollowers {
     /// Reports a failed poll to all followers.
     pub(super) fn fail(&self, error: &SourceError) -> BTreeMap<String, FollowerReading> {
         let known = self.known.iter().map(|(name, known)| {
-            known.follower.push_error(&self.name_server(error, name));
+            known.follower.push_error(&self.error_for(error, name));
             let reading = FollowerReading::new(name.clone(), Err(error.clone()));
             (name.clone(), reading)
         });
@@ -281,7 +281,7 @@ impl PolledFollowers {
 
     /// The error of a poll, as the status and the alert of `follower` show it. A source of several followers queries only
     /// their leader, so the message names that server.
-    fn name_server(&self, error: &SourceError, follower: &str) -> SourceError {
+    fn error_for(&self, error: &SourceError, follower: &str) -> SourceError {
         if self.single.is_some() {
             return error.clone();
         }
