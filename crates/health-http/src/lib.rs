@@ -52,7 +52,8 @@
 //! [`details`](HealthServiceBuilder::details) to show everything to every client, or
 //! [`details_with_token`](HealthServiceBuilder::details_with_token) to show it only to clients that send a bearer
 //! token. A [`HealthServer`] shows everything unless you set a token or
-//! [`status_only`](HealthServiceBuilder::status_only). The error or panic of a check, task or step is logged, but never served.
+//! [`status_only`](HealthServiceBuilder::status_only). The error or panic of a custom check, a task or a step is logged,
+//! but never served. The message of a ready-made check quotes the error of its server or client, after redaction.
 //!
 //! A [`HealthServer`] also limits slow and hostile clients, as `docs/limits.md` in the repository describes.
 //!

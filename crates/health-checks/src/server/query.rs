@@ -39,7 +39,7 @@ pub trait Query: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Returns any error of the pool or the client.
+    /// Returns any error of the pool or the client, which the check's message quotes.
     fn query(&self, sql: &str) -> impl Future<Output = QueryResult<Self::Row>> + Send;
 }
 
