@@ -78,11 +78,14 @@ impl Server {
         std::fs::read_to_string(log_path(self.directory())).unwrap()
     }
 
-    /// Kills the server by SIGKILL, and waits until it and its children have ended.
+    /// Kills the server and its children by SIGKILL, and waits until they have ended.
     pub fn kill(&mut self) {
+        // Otherwise one child could still respond to a query, and report that another has exited.
+        self.suspend();
         let children = self.children();
         self.child.kill().unwrap();
         self.child.wait().unwrap();
+        signal_all(&children, Signal::KILL);
         until("the end of the server's children", || {
             children.iter().all(|pid| all_threads_in_state(*pid, "ZX"))
         });
@@ -135,10 +138,7 @@ impl Server {
     }
 
     fn signal_children(&self, signal: Signal) {
-        for pid in self.children() {
-            // The process may have ended.
-            let _ = kill_process(pid, signal);
-        }
+        signal_all(&self.children(), signal);
     }
 
     fn children(&self) -> Vec<Pid> {
@@ -148,6 +148,13 @@ impl Server {
         let ids = children.split_ascii_whitespace();
         ids.map(|id| Pid::from_raw(id.parse().unwrap()).unwrap())
             .collect()
+    }
+}
+
+fn signal_all(processes: &[Pid], signal: Signal) {
+    for pid in processes {
+        // The process may have ended.
+        let _ = kill_process(*pid, signal);
     }
 }
 
