@@ -4,7 +4,7 @@ use std::error::Error;
 use std::net::SocketAddr;
 
 use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
-use health_core::{Check, CheckContext, CheckExt, Outcome, async_trait};
+use health_core::{Check, CheckContext, CheckExt, CheckState, Outcome, async_trait};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -49,11 +49,10 @@ async fn a_custom_check_follows_its_server() {
 
     echo.abort();
     let _ = echo.await;
-    let state = monitored.run_now().await;
-    assert!(
-        !state.is_healthy() && state.message().contains("refused"),
-        "{state:?}"
-    );
+    // A process that another test is starting keeps the listener open until its `exec`.
+    let is_refused = |state: &CheckState| state.message().contains("refused");
+    let state = monitored.run_until("a closed port", is_refused).await;
+    assert!(!state.is_healthy(), "{state:?}");
 }
 
 #[test]

@@ -125,9 +125,7 @@ async fn an_invalid_answer_does_not_count_and_has_a_reason() {
 
 #[tokio::test]
 async fn unreachable_servers() {
-    let closed = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
-    let address = closed.local_addr().unwrap().to_string();
-    drop(closed);
+    let address = format!("127.0.0.1:{}", crate::server::free_port());
     for (server, reason) in [
         (address.as_str(), "not reachable"),
         ("no-such-host.invalid", "its name cannot be resolved"),
