@@ -100,7 +100,6 @@ pub struct Pager {
 impl Pager {
     pub fn start(source: impl LagSource) -> Self {
         let health = Health::new();
-        health.start().unwrap();
         let options = LagOptions::new()
             .warning(Duration::from_mins(10))
             .critical(Duration::from_mins(20))
@@ -110,6 +109,8 @@ impl Pager {
         let alerts = monitor.subscribe();
         let poller = monitor.poll("db1", source).timeout(Duration::from_secs(5));
         poller.interval(Duration::from_millis(100)).start().unwrap();
+        // Last, because a run of the check before the source is added would be healthy.
+        health.start().unwrap();
         Self {
             health,
             monitor,
