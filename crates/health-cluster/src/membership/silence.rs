@@ -94,4 +94,20 @@ mod tests {
             assert_eq!(changes, Vec::from_iter(expected), "{members}");
         }
     }
+
+    #[test]
+    fn only_the_oldest_former_member_is_forgotten() {
+        let pod = |number: usize, state| Member {
+            id: format!("pod-{number}"),
+            ..member(state)
+        };
+        let mut silent = SilentMembers::default();
+        // `a` stays listed, while each pod replaces the previous one.
+        for number in 0..=MAX_FORMER_MEMBERS + 1 {
+            silent.observe(&[member("a-"), pod(number, "p-")]);
+        }
+        let changes = silent.observe(&[member("a"), pod(0, "p"), pod(1, "p")]);
+        let remembered = ["a", "pod-1"].map(|name| SilenceChange::Returned(name.into()));
+        assert_eq!(changes, remembered);
+    }
 }
