@@ -19,7 +19,7 @@ use health_testkit::proxy::Proxy;
 use health_testkit::raw;
 use health_testkit::server::{Server, free_port};
 
-use crate::{connect, deadpool, pools, run, sqlx, sqlx08};
+use crate::{connect, deadpool, pools, run, sqlx, sqlx08, start_without_password};
 
 /// Starts a check with a short timeout, whose status follows each run.
 fn watch(check: PostgresCheck) -> Monitored {
@@ -256,7 +256,7 @@ async fn until_ok<T, E>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
 /// sqlx counts the connections that it is opening, so a single waiting query makes its pool look occupied.
 #[tokio::test]
 async fn a_replica_that_has_never_connected_is_not_busy() {
-    let server = postgres::start().await;
+    let server = start_without_password().await;
     let admin = postgres::admin(server.port).await;
     run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
     let pool = sqlx(&address("app", server.port), 10);

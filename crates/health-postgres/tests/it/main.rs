@@ -29,7 +29,8 @@ use std::time::Duration;
 
 use health_postgres::{ConnectionSource, PostgresCheck, PostgresStore};
 use health_testkit::harness::WAIT_LIMIT;
-use health_testkit::postgres::address;
+use health_testkit::postgres::{self, address};
+use health_testkit::server::Server;
 use sqlx::postgres::{PgPool, PgPoolOptions};
 use tokio::time::{sleep, timeout};
 use tokio_postgres::{Client, NoTls};
@@ -56,6 +57,17 @@ fn sqlx08(address: &str, size: u32) -> sqlx08::PgPool {
     pool.test_before_acquire(false)
         .connect_lazy(address)
         .unwrap()
+}
+
+/// Starts a server that asks for no password. Hashing one takes sqlx so long in a debug build that a few logins can
+/// outlast the timeout of a check.
+async fn start_without_password() -> Server {
+    let server = postgres::start().await;
+    let rules = server.directory().join("data/pg_hba.conf");
+    std::fs::write(rules, "host all all 127.0.0.1/32 trust").unwrap();
+    let admin = postgres::admin(server.port).await;
+    run(&admin, "SELECT pg_reload_conf()").await;
+    server
 }
 
 /// A pool of each kind.

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use health_core::Registration;
 use health_postgres::PostgresCheck;
-use health_testkit::postgres::{self, address, admin};
+use health_testkit::postgres::{address, admin};
 use health_testkit::server::Server;
 use health_testkit::traffic::{self, POOL_SIZE, PoolUnderTest, seconds};
 use sqlx::pool::PoolConnection;
 use sqlx::postgres::{PgPool, PgPoolOptions, Postgres};
 
-use crate::{deadpool, run};
+use crate::{deadpool, run, start_without_password};
 
 #[test]
 fn readiness_agrees_with_requests_through_sqlx() {
@@ -20,16 +20,6 @@ fn readiness_agrees_with_requests_through_sqlx() {
 #[test]
 fn readiness_agrees_with_requests_through_deadpool() {
     traffic::run::<Deadpool>();
-}
-
-/// Starts a server that asks for no password. Hashing one takes sqlx so long in a debug build that a few logins would
-/// outlast the scaled timeout of a check.
-async fn start_server() -> Server {
-    let server = postgres::start().await;
-    let rules = server.directory().join("data/pg_hba.conf");
-    std::fs::write(rules, "host all all 127.0.0.1/32 trust").unwrap();
-    run(&admin(server.port).await, "SELECT pg_reload_conf()").await;
-    server
 }
 
 async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
@@ -47,7 +37,7 @@ impl PoolUnderTest for Sqlx {
     type Connection = PoolConnection<Postgres>;
 
     async fn start_server() -> Server {
-        start_server().await
+        start_without_password().await
     }
 
     async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
@@ -83,7 +73,7 @@ impl PoolUnderTest for Deadpool {
     type Connection = deadpool_postgres::Object;
 
     async fn start_server() -> Server {
-        start_server().await
+        start_without_password().await
     }
 
     async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
