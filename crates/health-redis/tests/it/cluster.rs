@@ -1,5 +1,7 @@
 //! The checks on a cluster of three shards.
 
+use std::time::Duration;
+
 use health_checks::distributed::{KeyValue, KeyValueCheck, PubSubCheck};
 use health_core::CheckStatus::{Degraded, Healthy, Unhealthy};
 use health_core::{CheckExt, CheckState, Registration};
@@ -13,6 +15,8 @@ use crate::{command, connect, connection, execute, tls, url};
 
 /// The slot of this key is 15495, in the last shard.
 const KEY: &str = "a";
+/// With the default latency limit, a test would assert the speed of the machine.
+const NO_LIMIT: Duration = Duration::MAX;
 
 /// Starts a cluster whose nodes also have `arguments`, and waits until it serves all slots.
 async fn start(arguments: impl Fn() -> Vec<String>) -> Vec<Server> {
@@ -65,9 +69,9 @@ async fn always_passes(check: impl Into<Registration>) {
 #[tokio::test]
 async fn the_checks_pass_on_a_sound_cluster_and_fail_with_a_dead_shard() {
     let mut nodes = start(Vec::new).await;
-    always_passes(KeyValueCheck::new(store(&nodes[0]))).await;
+    always_passes(KeyValueCheck::new(store(&nodes[0])).limits(NO_LIMIT, NO_LIMIT)).await;
     let broker = RedisPubSub::connect(&url(&nodes[0])).unwrap();
-    always_passes(PubSubCheck::new(broker)).await;
+    always_passes(PubSubCheck::new(broker).limits(NO_LIMIT, NO_LIMIT)).await;
     for node in &nodes {
         assert_eq!(
             execute::<u64>(&mut connection(node).await, "DBSIZE").await,
@@ -126,5 +130,6 @@ async fn redirections_keep_tls_also_where_nodes_announce_addresses() {
         execute(&mut connection(&nodes[0]).await, "CONFIG GET tls-port").await;
     let tls = Tls::with_roots_pem(&authority.root).unwrap();
     let source = ConnectionSource::connect_with(&format!("rediss://localhost:{port}"), tls);
-    always_passes(KeyValueCheck::new(RedisKeyValue::new(source.unwrap()))).await;
+    let store = RedisKeyValue::new(source.unwrap());
+    always_passes(KeyValueCheck::new(store).limits(NO_LIMIT, NO_LIMIT)).await;
 }
