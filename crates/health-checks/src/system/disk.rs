@@ -259,7 +259,8 @@ impl From<DiskCheck> for Registration {
 
 #[cfg(test)]
 mod tests {
-    use health_core::Status;
+    use health_core::{CheckStatus, Status};
+    use health_testkit::harness::Monitored;
 
     use super::*;
     use crate::validation::problem;
@@ -470,6 +471,22 @@ mod tests {
         let disk = DiskCheck::new("/image");
         let outcome = disk.outcome(Ok((space(1000, 0), Access::ReadOnly)));
         assert_eq!(outcome.status(), Status::Healthy, "{outcome:?}");
+    }
+
+    #[tokio::test]
+    async fn a_real_directory_is_measured_while_it_exists() {
+        let directory = tempfile::tempdir().unwrap();
+        // The machine's disk may be nearly full.
+        let check = DiskCheck::new(directory.path()).limits(1.0, 1.0);
+        let monitored = Monitored::start(check.without_inodes());
+        let state = monitored.run_now().await;
+        assert!(state.is_healthy(), "{state:?}");
+        let bytes = |name: &str| state.details().unwrap()[name].as_u64().unwrap();
+        assert!((1..=bytes("total_bytes")).contains(&bytes("available_bytes")));
+
+        directory.close().unwrap();
+        let state = monitored.run_now().await;
+        assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
     }
 
     #[test]

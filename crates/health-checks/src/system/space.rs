@@ -58,20 +58,8 @@ pub(crate) fn measure(path: &Path) -> io::Result<Space> {
 
 #[cfg(not(unix))]
 pub(crate) fn measure(path: &Path) -> io::Result<Space> {
-    use sysinfo::{DiskRefreshKind, Disks};
-
-    let path = path.canonicalize()?;
-    // The path starts with `\\?\C:\`, but the disk is listed as `C:\`.
-    let plain = path.to_str().and_then(|path| path.strip_prefix(r"\\?\"));
-    let path = plain.map_or(path.as_path(), Path::new);
-    // Created for each measurement, because a disk whose refresh fails keeps its old figures.
-    let mut disks = Disks::new_with_refreshed_list_specifics(DiskRefreshKind::nothing());
-    let disk = disks
-        .iter_mut()
-        .filter(|disk| path.starts_with(disk.mount_point()))
-        .max_by_key(|disk| disk.mount_point().components().count())
-        .ok_or_else(|| io::Error::other("no disk in the list holds the path"))?;
-    disk.refresh_specifics(DiskRefreshKind::nothing().with_storage());
+    // Without `canonicalize`, Windows would report the drive of a path that does not exist.
+    let disk = fs4::statvfs(path.canonicalize()?)?;
     if disk.total_space() == 0 {
         return Err(io::Error::other(NO_SIZE));
     }
