@@ -34,7 +34,7 @@ enum Process {
 /// What a load balancer sees of our service.
 #[derive(Clone, Copy, Debug)]
 enum Readiness {
-    /// Every probe passes.
+    /// Every probe gets a response, and passes.
     Stays,
     /// The last probe fails.
     Fails,
@@ -45,12 +45,14 @@ enum Readiness {
 }
 
 impl Readiness {
-    fn matches(self, probes: &[bool]) -> bool {
+    fn matches(self, probes: &[Option<bool>]) -> bool {
+        let mut responses: Vec<bool> = probes.iter().flatten().copied().collect();
+        responses.dedup();
         match self {
-            Stays => probes == [true],
-            Fails => probes.last() == Some(&false),
-            Recovers => probes.ends_with(&[false, true]),
-            MayFail => probes.last() == Some(&true),
+            Stays => probes == [Some(true)],
+            Fails => responses.last() == Some(&false),
+            Recovers => responses.ends_with(&[false, true]),
+            MayFail => responses.last() == Some(&true),
         }
     }
 }

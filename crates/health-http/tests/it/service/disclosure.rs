@@ -95,7 +95,7 @@ async fn details_require_a_token_and_probes_do_not() {
         &[][..],
         &["Bearer wrong"],
         &["Bearer"],
-        &["Basic old"],
+        &["Basic old-secret-of-the-test"],
         &[
             "Bearer old-secret-of-the-test",
             "Bearer old-secret-of-the-test",

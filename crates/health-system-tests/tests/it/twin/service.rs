@@ -19,6 +19,9 @@ use crate::process::{binary, signal, until};
 const DONE: &str = "done";
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Whether each probe has passed; `None` for one without a response.
+type Probes = Vec<Option<bool>>;
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Setup {
     Toolkit,
@@ -81,7 +84,7 @@ pub(super) struct Service {
     address: String,
     setup: Setup,
     /// Dropping the sender stops the probes.
-    prober: Option<(Sender<()>, JoinHandle<Vec<bool>>)>,
+    prober: Option<(Sender<()>, JoinHandle<Probes>)>,
     pub(super) database: Option<Server>,
     cgroup: Option<Cgroup>,
     /// These clients stay connected until the end.
@@ -103,12 +106,12 @@ impl Service {
         if self.setup == Setup::ByHand {
             return self;
         }
-        let mut probes = vec![self.is_ready()];
+        let mut probes = vec![probe(&self.address)];
         let (stop, stopped) = mpsc::channel();
         let address = self.address.clone();
         let thread = thread::Builder::new().spawn(move || {
             while stopped.recv_timeout(PROBE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                probes.extend(probe(&address));
+                probes.push(probe(&address));
             }
             probes.dedup();
             probes
@@ -179,7 +182,7 @@ impl Service {
     }
 
     /// Kills the process. Returns the first result of the probes, and each change.
-    pub(super) fn end(self) -> Vec<bool> {
+    pub(super) fn end(self) -> Probes {
         let probes = self.prober.map(|(stop, prober)| {
             drop(stop);
             prober.join().unwrap()
