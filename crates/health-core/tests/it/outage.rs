@@ -240,7 +240,7 @@ async fn an_unhealthy_check_is_retried_with_backoff() {
         let db = database(&manual).thresholds(down, 2).interval(secs(3_600));
         health.register(db).unwrap();
         health.start().unwrap();
-        settle().await;
+        until_next_run(&health).await;
         if passes_at_first {
             manual.set(|| false.into());
             until_next_run(&health).await;

@@ -8,7 +8,7 @@ use health_testkit::server::Server;
 use tokio::time::Instant;
 
 use crate::lag::{WatchedSource, reading, sample, write};
-use crate::{run, set};
+use crate::{retry, run, set};
 
 async fn start_with_logical_log() -> Server {
     let mut server = start().await;
@@ -49,9 +49,13 @@ async fn a_subscription_is_degraded_until_it_has_copied_its_tables() {
     pager.check_says(copying).await;
 
     run(&on_subscriber, "DELETE FROM orders").await;
+    // Between two attempts to copy there is no slot for a moment, so the check alone does not prove the copy.
+    retry(async || {
+        let rows = on_subscriber.query("SELECT id FROM orders", &[]).await;
+        (rows.unwrap().len() == 100).then_some(())
+    })
+    .await;
     pager.check_says("healthy: shop: caught up").await;
-    let rows = on_subscriber.query("SELECT id FROM orders", &[]).await;
-    assert_eq!(rows.unwrap().len(), 100);
     pager.assert_quiet();
     end(subscriber);
     end(publisher);

@@ -108,9 +108,11 @@ fn results_of_checks_expire_while_the_runtime_is_blocked() {
     let runtime = runtime(WORKERS);
     let health = Health::new();
     let often = Duration::from_millis(100);
+    // A run may be in progress when the workers are blocked. Its timeout would be a new result.
     let check = check_fn("beat", |_| async {})
         .interval(often)
-        .timeout(often);
+        .max_age(often * 4)
+        .timeout(Duration::from_secs(3_600));
     health.register(check.critical()).unwrap();
     let placement = Placement::OwnThread;
     let (handle, address) = serve(&runtime, &health, placement);
