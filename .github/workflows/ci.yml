@@ -96,8 +96,4 @@ jobs:
           persist-credentials: false
       - run: rustup toolchain install 1.95 --profile minimal --no-self-update
       - uses: Swatinem/rust-cache@v2
-      # The tests of connection limits open more files than macOS allows by default.
-      - run: |
-          if [ "$RUNNER_OS" = macOS ]; then ulimit -n 10240; fi
-          cargo +1.95 test --locked --no-fail-fast
-        shell: bash
+      - run: cargo +1.95 test --locked --no-fail-fast

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::io::Write as _;
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
@@ -136,6 +137,12 @@ impl Check for Recorded {
 /// Waits until a condition holds.
 pub fn until(what: &str, holds: impl FnMut() -> bool) {
     until_within(WAIT_LIMIT, what, holds);
+}
+
+/// Waits until a port refuses connections. A dropped listener may not be closed at once: a process that another test is
+/// starting keeps it open until its `exec`.
+pub fn until_closed(address: SocketAddr) {
+    until("a closed port", || TcpStream::connect(address).is_err());
 }
 
 /// Like [`until`], with another limit.

@@ -31,6 +31,7 @@ pub mod lag;
 pub mod log;
 #[cfg(feature = "mysql")]
 pub mod mysql;
+pub mod open_files;
 #[cfg(unix)]
 pub mod outage;
 #[cfg(feature = "postgres")]

@@ -28,7 +28,12 @@ pub(super) fn test(sh: &Shell) -> Result<()> {
     // Most tests wait for servers and timers.
     let threads = 2 * available_parallelism().map_or(1, NonZero::get);
     let skip = (!api_server::is_available(sh)).then_some(api_server::SKIP);
-    let test = cmd!(sh, "cargo {TEST...} --no-fail-fast -- {skip...}");
+    // Most Linux systems have this soft limit of open files, so the tests must pass with it.
+    let limited = r#"ulimit -Sn 1024 && exec "$0" "$@""#;
+    let test = cmd!(
+        sh,
+        "sh -c {limited} cargo {TEST...} --no-fail-fast -- {skip...}"
+    );
     Ok(test.env("RUST_TEST_THREADS", threads.to_string()).run()?)
 }
 

@@ -147,6 +147,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_members_get_a_response_even_while_strangers_fill_the_listener() {
+        let _files = health_testkit::open_files::reserve(3 * MAX_CONNECTIONS);
         let listener = crate::listener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let [(a_tls, a), (b_tls, b), (stranger_tls, stranger)] =

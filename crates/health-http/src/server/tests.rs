@@ -16,6 +16,8 @@ mod client;
 mod closing;
 mod endless;
 mod eviction;
+#[cfg(target_os = "linux")]
+mod floods;
 mod harness;
 mod hostile;
 mod limits;

@@ -80,6 +80,8 @@ fn remove_stale(path: &Path, address: &Address) -> Result<(), BindError> {
 
 #[cfg(test)]
 mod tests {
+    use health_testkit::harness::until;
+
     use super::*;
 
     #[test]
@@ -87,6 +89,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("s");
         drop(UnixListener::bind(&path).unwrap());
+        // A process that another test is starting keeps the listener open until its `exec`.
+        until("a closed socket", || UnixStream::connect(&path).is_err());
         assert!(path.exists(), "a dead socket leaves its file");
 
         let (_listener, file) = bind(&path).unwrap();

@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use health_core::{Health, Probe};
 use health_shutdown::{Phase, StepResult};
-use health_testkit::harness::eventually;
+use health_testkit::harness::{eventually, until_closed};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -116,7 +116,7 @@ async fn clients_that_follow_readiness_lose_no_request() {
         load(address, || shutdown.request("a test"))
     );
     assert_eq!(report.exit_code(), 0, "{report}");
-    TcpStream::connect(address).await.unwrap_err();
+    until_closed(address);
 }
 
 #[tokio::test]

@@ -96,11 +96,15 @@ fn serving_outside_of_a_runtime_is_an_error() {
 fn a_unix_socket_is_served_and_its_file_removed() {
     use std::os::unix::net::UnixStream;
 
+    use health_testkit::harness::until;
+
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("health.sock");
     let address = format!("unix:{}", path.display());
     // Left by a server that died.
     drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
+    // A process that another test is starting keeps the listener open until its `exec`.
+    until("a closed socket", || UnixStream::connect(&path).is_err());
     let handle = serve(Listener::bind(&address).unwrap());
     assert_eq!(handle.local_addr().to_string(), address);
     assert!(matches!(
@@ -134,6 +138,7 @@ fn a_lack_of_descriptors_closes_idle_clients_and_not_probers() {
         assert!(server.handle.shared.counts().accept_failures > 0);
         return server.close();
     }
+    let _files = health_testkit::open_files::reserve(500);
     let name = std::thread::current().name().unwrap().to_owned();
     let mut process = Command::new("sh")
         .args(["-c", "ulimit -n 64 && exec \"$0\" \"$@\""])

@@ -1,10 +1,10 @@
 //! A closing server serves all accepted and queued connections, and keeps its deadline.
 
-use std::net::TcpStream;
 use std::time::Duration;
 
 use crate::server::{Limits, Server};
-use health_testkit::harness::until;
+use health_testkit::harness::{alone, until, until_closed};
+use health_testkit::open_files;
 
 use super::client::Client;
 use super::harness::{LONG, TestService, bind, block_on, start};
@@ -18,7 +18,7 @@ fn a_request_in_flight_finishes_and_its_response_says_close() {
     let release = server.service.release.clone();
     let address = server.address;
     let closing = std::thread::spawn(|| server.close());
-    until("a closed port", || TcpStream::connect(address).is_err());
+    until_closed(address);
     release.add_permits(1);
     let reply = client.reply();
     assert_eq!(reply.status, 200);
@@ -29,8 +29,9 @@ fn a_request_in_flight_finishes_and_its_response_says_close() {
 
 #[test]
 fn queued_connections_are_served() {
-    // More than may be open at once.
-    const QUEUED: usize = 500;
+    // More than may be open at once, and fewer than the listen backlog of macOS, which is 128.
+    const QUEUED: usize = 100;
+    let _files = open_files::reserve(2 * QUEUED);
     let limits = Limits {
         connections: 64,
         ..Limits::default()
@@ -57,7 +58,7 @@ fn queued_connections_are_served() {
         assert!(reply.has_connection_close());
         client.assert_closed();
     }
-    assert!(TcpStream::connect(address).is_err(), "the port is closed");
+    until_closed(address);
 }
 
 #[test]
@@ -75,7 +76,7 @@ fn a_last_request_on_an_idle_connection_is_answered() {
     });
     let address = server.address;
     let closing = std::thread::spawn(|| server.close());
-    until("a closed port", || TcpStream::connect(address).is_err());
+    until_closed(address);
     for client in [&mut idle, &mut fresh] {
         let reply = client.get("/");
         assert_eq!(reply.status, 200);
@@ -154,18 +155,22 @@ fn a_dropped_handle_closes_and_a_detached_one_does_not() {
     let server = start(Limits::default());
     let address = server.address;
     drop(server.handle);
-    until("a closed port", || TcpStream::connect(address).is_err());
+    until_closed(address);
 
     let server = start(Limits::default());
     server.handle.detach();
     assert_eq!(Client::connect(server.address).get("/").status, 200);
 }
 
+/// Runs alone, because a process that another test is starting keeps the listener open until its `exec`.
 #[test]
 fn a_closed_port_can_be_bound_again_at_once() {
-    let server = start(Limits::default());
-    server.assert_serves();
-    let address = server.address;
-    block_on(server.handle.close());
-    crate::server::Listener::bind(&address.to_string()).unwrap();
+    let name = "server::tests::closing::a_closed_port_can_be_bound_again_at_once";
+    alone(name, || {
+        let server = start(Limits::default());
+        server.assert_serves();
+        let address = server.address;
+        block_on(server.handle.close());
+        crate::server::Listener::bind(&address.to_string()).unwrap();
+    });
 }

@@ -1,6 +1,7 @@
 //! Each limit, with a client that exceeds it.
 
 use health_testkit::harness::until;
+use health_testkit::open_files;
 
 use super::harness::{SHORT, no_timeouts, start};
 use crate::server::Limits;
@@ -147,6 +148,7 @@ fn an_endless_response_is_closed_at_its_maximum_age() {
 
 #[test]
 fn a_thousand_bad_connections_are_all_gone_after_their_limit() {
+    let _files = open_files::reserve(2000);
     let server = start(Limits {
         header_timeout: SHORT,
         connections: 2000,

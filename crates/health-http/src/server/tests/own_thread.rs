@@ -1,5 +1,7 @@
 //! Where a server runs: in the runtime of the application, or on a thread of its own.
 
+use health_testkit::harness::until_closed;
+
 use crate::server::{Limits, Server};
 
 use super::client::Client;
@@ -37,5 +39,5 @@ async fn the_runtime_of_the_application_serves_as_well() {
     }
     assert_eq!(service.requests(), 400);
     handle.close().await;
-    assert!(std::net::TcpStream::connect(address).is_err());
+    until_closed(address);
 }
