@@ -159,6 +159,9 @@ impl Health {
     /// Enables a check. In a running node it counts once its first result arrives or is overdue. A critical or startup
     /// check that has never passed keeps the node unready until it does.
     ///
+    /// A reporter keeps its last report, unless that is healthy and can expire. It has a whole period for its next
+    /// heartbeat.
+    ///
     /// # Errors
     ///
     /// [`Error::UnknownCheck`] if no check has this name.

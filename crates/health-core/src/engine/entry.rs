@@ -251,9 +251,18 @@ impl Entry {
             .map_or(first_run_ends, |period| now.after(period));
     }
 
-    /// Drops the results, unless the last one is a report that never expires: its reporter may never report again.
-    pub(super) fn forget(&mut self) {
-        if !(self.is_reporter() && self.is_valid() && self.deadline == Moment::NEVER) {
+    /// Enables or disables the check, and drops the results that must not count afterwards.
+    pub(super) fn set_enabled(&mut self, enabled: bool, now: Moment) {
+        self.enabled = enabled;
+        // A disabled reporter can still freeze its report. One whose report never expires may never report again.
+        let never_expires = self.is_valid() && self.deadline == Moment::NEVER;
+        if self.is_reporter() && (!enabled || never_expires) {
+            return;
+        }
+        if self.is_reporter() && self.hysteresis.status() > Some(Status::Healthy) {
+            // Without this report, the next heartbeat would make the reporter healthy.
+            self.renew(now);
+        } else {
             self.latest = None;
             self.hysteresis = Hysteresis::default();
             self.validity = Validity::Pending { has_grace: true };

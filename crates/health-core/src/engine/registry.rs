@@ -146,8 +146,7 @@ impl Engine {
         let index = self.find(name)?;
         let entry = self.checks.get_mut(index);
         if let Some(entry) = entry.filter(|entry| entry.enabled != enabled) {
-            entry.enabled = enabled;
-            entry.forget();
+            entry.set_enabled(enabled, now.mono);
             entry.schedule.cancel();
             self.effects
                 .push(Effect::Wake(Arc::clone(&entry.schedule.wake)));

@@ -126,10 +126,16 @@ impl CheckModel {
         self.deadline = now.after(self.spec.initial_delay + self.spec.jitter + self.spec.timeout);
     }
 
-    pub(super) fn set_enabled(&mut self, enabled: bool) {
+    pub(super) fn set_enabled(&mut self, enabled: bool, now: Moment) {
         self.enabled = enabled;
         // A report that never expires stays valid, because no later one may come.
-        if self.evidence != Evidence::Fresh || self.deadline != Moment::NEVER {
+        let is_permanent = self.evidence == Evidence::Fresh && self.deadline == Moment::NEVER;
+        if is_permanent || (self.reporter && !enabled) {
+            return;
+        }
+        if self.reporter && matches!(self.status, Some(Status::Degraded | Status::Unhealthy)) {
+            self.renew(now);
+        } else {
             self.status = None;
             self.evidence = Evidence::NotDue;
             self.deadline = Moment::NEVER;

@@ -339,7 +339,7 @@ impl Schedule {
         let Some(check) = check.filter(|check| check.enabled != enabled) else {
             return;
         };
-        check.set_enabled(enabled);
+        check.set_enabled(enabled, self.now);
         if self.is_started {
             check.expect_result(self.lifecycle != Lifecycle::Starting, self.now);
         }

@@ -105,6 +105,11 @@ async fn a_check_has_a_score_while_it_is_enabled_and_has_a_result() {
     health.disable("queue").unwrap();
     assert!(!samples(&service).await.contains(SCORE));
     health.enable("queue").unwrap();
+    assert!(samples(&service).await.contains(&format!("{SCORE} 0.5\n")));
+
+    queue.set_healthy();
+    health.disable("queue").unwrap();
+    health.enable("queue").unwrap();
     assert!(!samples(&service).await.contains(SCORE));
 }
 
