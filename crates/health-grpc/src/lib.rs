@@ -26,7 +26,8 @@
 //! | the name of a [group](health_core::Group) | the group is healthy or degraded, and the node is not starting, stopping or in maintenance |
 //!
 //! To give one of your gRPC services a separate status, name a group after it, such as `shop.v1.Orders`. If a group has
-//! the name of a probe, the group takes precedence.
+//! the name of a probe, the group takes precedence. But `liveness` still fails whenever the probe fails, and its group
+//! does not count during startup, maintenance and shutdown.
 //!
 //! `List` returns all of these services. `Watch` sends the current status immediately, and each change within 250 ms. For
 //! an unknown service, `Check` fails with `NOT_FOUND`, and `Watch` sends `SERVICE_UNKNOWN` until the group is added.

@@ -34,6 +34,7 @@ fn status(health: &Health, service: &str) -> ServingStatus {
         .map(|(_, probe)| *probe);
     let verdict = health
         .group_verdict(service)
+        .filter(|_| probe != Some(Probe::Live) || liveness_group_counts(health))
         .or_else(|| probe.map(|probe| health.verdict(probe)));
     // Clients route calls by the status of their service, so a group stands for readiness too.
     let in_maintenance =
@@ -43,6 +44,15 @@ fn status(health: &Health, service: &str) -> ServingStatus {
         Some(verdict) if verdict.passing && !in_maintenance => ServingStatus::Serving,
         Some(_) => ServingStatus::NotServing,
     }
+}
+
+/// Whether a group named `liveness` decides. It must not hide a failure of the probe, or cause a restart during
+/// startup, maintenance or shutdown.
+fn liveness_group_counts(health: &Health) -> bool {
+    let readiness = health.verdict(Probe::Ready).status;
+    health.verdict(Probe::Live).passing
+        && health.verdict(Probe::Startup).passing
+        && !matches!(readiness, NodeStatus::Maintenance | NodeStatus::Stopping)
 }
 
 pub(crate) fn check(health: &Health, service: &str) -> Result<HealthCheckResponse, Status> {
@@ -187,5 +197,36 @@ mod tests {
         for expected in [ServingStatus::Serving, ServingStatus::NotServing] {
             assert_eq!(statuses.next().await.unwrap().unwrap().status(), expected);
         }
+    }
+
+    #[tokio::test]
+    async fn a_group_named_liveness_adds_to_the_probe_on_a_running_node() {
+        let health = Health::new();
+        let is_live = || status(&health, "liveness") == ServingStatus::Serving;
+        let queue = health
+            .register_reporter(ReporterSpec::new("queue").critical())
+            .unwrap();
+        let worker = health
+            .register_reporter(ReporterSpec::new("worker").live())
+            .unwrap();
+        health
+            .register_group(Group::listed("liveness", ["queue"]))
+            .unwrap();
+        health.start().unwrap();
+        assert!(is_live(), "starting");
+        queue.set_healthy();
+        worker.set_unhealthy("stuck");
+        assert!(!is_live(), "the probe fails");
+        worker.set_healthy();
+        assert!(is_live(), "both pass");
+        queue.set_unhealthy("full");
+        assert!(!is_live(), "the group fails");
+        let _late = health.register_reporter(ReporterSpec::new("late").critical());
+        assert!(!is_live(), "a new check is no startup");
+        health.begin_maintenance("reindexing");
+        assert!(is_live(), "in maintenance");
+        health.end_maintenance();
+        health.begin_shutdown();
+        assert!(is_live(), "stopping");
     }
 }

@@ -254,6 +254,9 @@ impl Inner {
             {
                 Some(Route::Probe(Probe::Ready))
             }
+            ActuatorPath::Component("liveness") if !liveness_group_counts(health) => {
+                Some(Route::Probe(Probe::Live))
+            }
             ActuatorPath::Component(name) if self.is_group(name) => Some(Route::Group(name)),
             ActuatorPath::Component(name) => match actuator_probe(name) {
                 Some(probe) => Some(Route::Probe(probe)),
@@ -365,6 +368,15 @@ impl Inner {
         let history = self.health.history(name)?;
         Some(response::json(native::history(&check, &history)))
     }
+}
+
+/// Whether a group named `liveness` decides. It must not hide a failure of the probe, or cause a restart during
+/// startup, maintenance or shutdown.
+fn liveness_group_counts(health: &Health) -> bool {
+    let readiness = health.verdict(Probe::Ready).status;
+    health.verdict(Probe::Live).passing
+        && health.verdict(Probe::Startup).passing
+        && !matches!(readiness, NodeStatus::Maintenance | NodeStatus::Stopping)
 }
 
 /// The probe that Spring Boot Actuator calls `name`.

@@ -87,3 +87,34 @@ async fn a_group_named_readiness_does_not_hide_a_late_start() {
     let reply = get(&service, "/actuator/health/readiness").await;
     assert_eq!(reply.status, 503);
 }
+
+#[tokio::test]
+async fn a_group_named_liveness_adds_to_the_probe_on_a_running_node() {
+    let (health, service) = node();
+    let is_live = async || get(&service, "/actuator/health/liveness").await.status == 200;
+    let queue = health
+        .register_reporter(ReporterSpec::new("queue").critical())
+        .unwrap();
+    let worker = health
+        .register_reporter(ReporterSpec::new("worker").live())
+        .unwrap();
+    health
+        .register_group(Group::listed("liveness", ["queue"]))
+        .unwrap();
+    health.start().unwrap();
+    assert!(is_live().await, "starting");
+    queue.set_healthy();
+    worker.set_unhealthy("stuck");
+    assert!(!is_live().await, "the probe fails");
+    worker.set_healthy();
+    assert!(is_live().await, "both pass");
+    queue.set_unhealthy("full");
+    assert!(!is_live().await, "the group fails");
+    let _late = health.register_reporter(ReporterSpec::new("late").critical());
+    assert!(!is_live().await, "a new check is no startup");
+    health.begin_maintenance("reindexing");
+    assert!(is_live().await, "in maintenance");
+    health.end_maintenance();
+    health.begin_shutdown();
+    assert!(is_live().await, "stopping");
+}
