@@ -70,6 +70,11 @@ impl GtidPosition {
         self.0.iter().any(|gtid| gtid.reaches(leader))
     }
 
+    /// The GTIDs that are in `leader`, or do not reach the sequence number of their domain there.
+    pub(super) fn not_beyond(&self, leader: &Self) -> Self {
+        self.filter(|gtid| leader.0.contains(gtid) || !gtid.reaches(leader))
+    }
+
     fn filter(&self, keep: impl Fn(&Gtid) -> bool) -> Self {
         Self(self.0.iter().copied().filter(keep).collect())
     }

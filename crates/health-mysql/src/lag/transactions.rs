@@ -131,6 +131,11 @@ impl Transactions {
         if primary.is_some() || !channel.uses_current_pos {
             own = own.shared_with(history);
         }
+        // After `RESET MASTER` the primary's numbers start again, but its history keeps what it has replicated.
+        let from_primary = replica.replicated.written_by(&[channel.primary_id]);
+        if primary.is_some() && from_primary.transactions().count() > 0 {
+            own = own.not_beyond(leader);
+        }
         let unknown = foreign
             .transactions()
             .union(&received.missing_in(history).transactions());
@@ -175,7 +180,11 @@ mod tests {
             // After a switchover.
             (&[1], ("0-2-99", "0-2-99"), ("0-2-99", ""), "99"),
             (&[1], ("0-1-99", "0-2-90"), ("0-2-95", ""), "90"),
+            (&[1], ("0-2-99", "0-2-99"), ("0-2-99", "0-1-50"), "99"),
+            (&[1], ("0-1-99", "0-2-90"), ("0-2-90", "0-1-50"), "90"),
+            (&[1], ("0-1-3", "0-2-90"), ("0-2-90", ""), "3"),
             // The primary was reset, or replaced.
+            (&[1], ("0-1-20", "0-2-90"), ("0-2-90", "0-1-13"), "13"),
             (&[1], ("0-1-3", ""), ("", "0-1-90"), "primary lacks"),
             (&[1], ("0-1-90", ""), ("", "0-3-90"), "primary lacks"),
             (&[1, 3], ("0-1-99", ""), ("", "0-1-90,3-3-500"), "90"),

@@ -141,6 +141,47 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
 }
 
 #[tokio::test]
+async fn a_former_primary_can_be_behind_a_successor_that_was_reset() {
+    let (first, second) = pair().await;
+    load(&mut admin(first.port).await, 20).await;
+    by_gtid(&second, &first).caught_up().await;
+    on(&second, "STOP SLAVE; RESET SLAVE ALL; RESET MASTER").await;
+    let follow_from_start = format!(
+        "CHANGE MASTER TO master_host='127.0.0.1', master_port={}, master_user='root', \
+         master_use_gtid=slave_pos; START SLAVE",
+        second.port
+    );
+    on(&first, &follow_from_start).await;
+    on(&second, "CREATE DATABASE early").await;
+    on(&first, "DO MASTER_GTID_WAIT('0-2-1', 60)").await;
+    by_gtid(&first, &second).caught_up().await;
+
+    let health = Health::new();
+    let monitor = LagMonitor::new(&health).unwrap();
+    let source = MysqlReplica::new("r", root(&first)).primary(root(&second));
+    let mut polls = monitor.poll("p", source).start().unwrap();
+    let mut backup = admin(first.port).await;
+    run(&mut backup, "FLUSH TABLES WITH READ LOCK").await;
+    on(&second, "CREATE DATABASE late").await;
+    let written = write_position(root(&second)).await.unwrap();
+    health.start().unwrap();
+    polls.next().await.unwrap();
+    let follower = monitor.follower("r").unwrap();
+    let read = follower.wait_for(written, Duration::from_millis(200)).await;
+    assert!(read.is_err(), "{:?}", follower.status());
+    for source in [by_gtid(&first, &second), by_gtid_alone(&first)] {
+        source
+            .sample("the write", |sample| sample.behind() == 1)
+            .await;
+    }
+
+    run(&mut backup, "UNLOCK TABLES").await;
+    let sample = by_gtid(&first, &second).caught_up().await;
+    assert_eq!(Position::new(sample.applied, sample.epoch), written);
+    health.stop().await;
+}
+
+#[tokio::test]
 async fn the_busier_of_two_primaries_in_one_domain_is_not_caught_up() {
     let (quiet, busy) = pair().await;
     follow(&quiet, &busy, "").await;
