@@ -2,12 +2,11 @@
 
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::Arc;
 
 use health_core::extension::Row;
 use health_core::integration::{Change, Subject, extension_sections, millis, timeline};
 use health_core::model::{Cause, History, ReadinessOverride};
-use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Status};
+use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Report, Status};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -32,7 +31,7 @@ struct StateJson<'a> {
     since: Option<u64>,
     start_time: u64,
     score: f64,
-    /// Changes when a check is added or removed. Then the page requests all checks.
+    /// Changes when a check is added or removed, or another process responds. Then the page requests all checks.
     registry: String,
     checks: Vec<PageCheckJson<'a>>,
     transitions: Vec<Transition<'a>>,
@@ -97,7 +96,7 @@ pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
         since: timeline.since.map(unix_millis),
         start_time: unix_millis(report.start_time),
         score: report.score,
-        registry: registry(&report.checks),
+        registry: registry(&report),
         checks,
         transitions: timeline
             .changes
@@ -161,9 +160,10 @@ fn changed(check: &CheckState, after: u64) -> bool {
         || check.at().is_some_and(|at| unix_millis(at) >= after)
 }
 
-fn registry(checks: &[Arc<CheckState>]) -> String {
+fn registry(report: &Report) -> String {
     let mut hasher = DefaultHasher::new();
-    for check in checks {
+    (&report.node_id, report.start_time).hash(&mut hasher);
+    for check in &report.checks {
         (check.name(), check.is_enabled()).hash(&mut hasher);
     }
     format!("{:016x}", hasher.finish())

@@ -109,6 +109,8 @@ const nodeNow = () => Date.now() + clockOffset;
 // --- the data of the node --------------------------------------------------------------------
 
 async function request(path, signal) {
+  // `fetch` would fail with the same error as for a lost connection.
+  if (/[^ -~]/.test(token)) throw new Unauthorized("The token contains a character that is not allowed.");
   const headers = token ? { authorization: `Bearer ${token}` } : {};
   const response = await fetch(path, { headers, cache: "no-store", signal });
   if (response.status === 401) throw new Unauthorized(token ? "The node rejects this token." : "");
@@ -628,7 +630,7 @@ function timeAxis(left, right, now, future) {
 function renderTimeline() {
   const list = $("timeline");
   // The list is drawn again each hour as well, because older times are shown with their date.
-  const newest = `${node.transitions.map((it) => it.seq).join()} ${Math.floor(nodeNow() / 3_600_000)}`;
+  const newest = `${registry} ${node.transitions.map((it) => it.seq).join()} ${Math.floor(nodeNow() / 3_600_000)}`;
   if (list.dataset.seen === newest) return;
   list.dataset.seen = newest;
   const here = formatOffset(nodeNow());

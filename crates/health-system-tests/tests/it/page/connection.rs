@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::{Router, body::Body, middleware::map_response, response::Response};
+use axum::{Router, body::Body, extract::Request, middleware::map_response, response::Response};
 use futures_util::StreamExt;
 use health_http::{HealthService, axum::RouterExt};
 
@@ -179,5 +179,43 @@ fn the_page_is_live_without_the_event_stream() {
                    () => reject(new Error('cut'))))) && true")
             .await;
         assert_lost(browser).await;
+    });
+}
+
+#[test]
+fn the_page_starts_afresh_when_another_process_responds() {
+    let nodes = ["first", "second"].map(|message| {
+        let served = Served::new(|service| service);
+        let disk = served
+            .health
+            .register_reporter(health_core::ReporterSpec::new("disk"))
+            .unwrap();
+        disk.set_degraded(message);
+        disk.freeze();
+        served
+    });
+    browse(async |browser| {
+        let services = nodes
+            .each_ref()
+            .map(|node| HealthService::builder(&node.health).details().build());
+        let (balancer, target) = tokio::sync::watch::channel(services[0].clone());
+        let app =
+            Router::new().fallback(async move |request: Request| target.borrow().respond(&request));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("http://{}", listener.local_addr().unwrap());
+        nodes[0]
+            .health
+            .spawn(async { axum::serve(listener, app).await.unwrap() });
+        browser.open_page(&address).await;
+        for (service, message) in services.into_iter().zip(["first", "second"]) {
+            balancer.send_replace(service);
+            for part in [".check", "#timeline"] {
+                let shown =
+                    format!("document.querySelector('{part}').innerText.includes('{message}')");
+                browser.until(&shown).await;
+            }
+            // The same process sends only the changes.
+            browser.until("node.checks.length === 0").await;
+        }
     });
 }

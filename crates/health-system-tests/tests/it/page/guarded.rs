@@ -24,6 +24,15 @@ fn nothing_is_shown_without_a_token() {
         assert!(!page.contains("queue") && !page.contains("✓"), "{page}");
         assert!(page.contains("only to clients with a token"), "{page}");
 
+        // A header cannot hold these quotes. The page asks again, also after a reload.
+        browser.click("#token").await;
+        browser.type_text("“Zm9vYmFy0123456789”").await;
+        browser.press(Key::Enter).await;
+        let refusal = "document.getElementById('login-error').innerText.includes('character')";
+        browser.until(refusal).await;
+        browser.go_to(&served.address).await;
+        browser.until(login).await;
+
         browser.click("#token").await;
         browser.type_text("not-the-token-at-all").await;
         browser.press(Key::Enter).await;
