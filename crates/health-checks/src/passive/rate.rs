@@ -19,6 +19,7 @@ const NAME: &str = "rate";
 const WINDOW: Duration = Duration::from_secs(60);
 const MIN_WINDOW: Duration = Duration::from_secs(1);
 const MAX_WINDOW: Duration = Duration::from_secs(24 * 3600);
+const MAX_INTERVAL: Duration = Duration::from_secs(15);
 /// With fewer samples, a single error would be more than 5 %.
 const MIN_SAMPLES: u32 = 20;
 const ERROR_LIMITS: StatusLimits = StatusLimits::rising(0.01, 0.05);
@@ -46,9 +47,9 @@ const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 /// An idle service is healthy. Errors expire with the window, so a node that this check took out of service
 /// returns to it without any traffic.
 ///
-/// The check is registered as `rate`, is passive, and runs every 15 s with a timeout of 5 s. Its details are `samples`,
-/// `errors`, `error_rate`, `p50_ms`, `p95_ms`, `p99_ms` and `window_seconds`. The rate and the percentiles are missing
-/// while there are no samples.
+/// The check is registered as `rate`, is passive, and has a timeout of 5 s. It runs four times per window, and at least
+/// every 15 s. Its details are `samples`, `errors`, `error_rate`, `p50_ms`, `p95_ms`, `p99_ms` and `window_seconds`.
+/// The rate and the percentiles are missing while there are no samples.
 ///
 /// # Examples
 ///
@@ -248,12 +249,13 @@ impl RateCheck {
 impl From<RateCheck> for Registration {
     fn from(check: RateCheck) -> Self {
         let validation = check.validate();
+        let interval = (check.window.max(MIN_WINDOW) / 4).min(MAX_INTERVAL);
         // Summing up the window takes about ten microseconds, so no thread is needed.
         check_fn(NAME, move |_| {
             ready(check.outcome(&check.recorder.counts()))
         })
         .description("error rate and response times of the service's own work")
-        .interval(Duration::from_secs(15))
+        .interval(interval)
         .timeout(Duration::from_secs(5))
         .passive()
         .validated(validation)

@@ -77,3 +77,12 @@ fn it_is_passive() {
         ("rate", Kind::Passive, secs(15))
     );
 }
+
+#[test]
+fn it_runs_four_times_per_window_and_at_least_every_15_seconds() {
+    for (window, interval_ms) in [(1, 250), (5, 1_250), (60, 15_000), (3_600, 15_000)] {
+        let registration: Registration = RateCheck::with_window(secs(window)).into();
+        assert_eq!(registration.spec().interval().as_millis(), interval_ms);
+        health_core::Health::new().register(registration).unwrap();
+    }
+}
