@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use health_core::integration::lock;
-use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
+use health_core::{Check, CheckContext, CheckExt, Outcome, Registration, Status};
 
 use self::sntp::{ClockSample, SntpError};
 use crate::clock;
@@ -39,7 +39,7 @@ const RESERVE: Duration = Duration::from_millis(100);
 /// outvoted and named as long as most servers agree, so list at least three, or better four. The check is unhealthy
 /// unless a majority of the servers responds, and a majority of the responses agrees.
 ///
-/// The check is degraded from 100 ms of drift, and unhealthy from 500 ms.
+/// The check is degraded from 100 ms of drift, and unhealthy from 500 ms plus the uncertainty of the measurement.
 ///
 /// **Public servers** need care. The interval is at least 15 s. A server that asks for fewer requests is not queried
 /// for an hour, and one that denies its service for a day. Use your own or your provider's servers where you can.
@@ -135,7 +135,14 @@ impl NtpDriftCheck {
             ));
         }
 
-        let (status, limit) = self.limits.judge(median.abs());
+        let uncertainties = agreeing.iter().map(|(_, answer)| answer.uncertainty_ms);
+        let uncertainty = uncertainties.fold(f64::INFINITY, f64::min);
+        // A response that waits for a busy runtime looks like a drift, but raises the uncertainty by as much.
+        let (at_best, _) = self.limits.judge(median.abs() - uncertainty);
+        let (status, limit) = match self.limits.judge(median.abs()) {
+            (Status::Unhealthy, _) if at_best != Status::Unhealthy => (Status::Degraded, tolerance),
+            measured => measured,
+        };
         let side = if median > 0.0 { "behind" } else { "ahead of" };
         let drift = HumanDuration::from_millis(median.abs());
         let limit = HumanDuration::from_millis(limit);
@@ -144,8 +151,6 @@ impl NtpDriftCheck {
             let names: Vec<&str> = outvoted.iter().map(|(server, _)| *server).collect();
             message = format!("{message}; outvoted: {}", names.join(", "));
         }
-        let uncertainties = agreeing.iter().map(|(_, answer)| answer.uncertainty_ms);
-        let uncertainty = uncertainties.fold(f64::INFINITY, f64::min);
         Outcome::new(status, message)
             .detail("drift_ms", round_to_microseconds(-median))
             .detail("uncertainty_ms", round_to_microseconds(uncertainty))
@@ -261,8 +266,6 @@ impl NtpServer {
 
 #[cfg(test)]
 mod tests {
-    use health_core::Status;
-
     use super::*;
     use crate::validation::problem;
 
@@ -325,6 +328,26 @@ mod tests {
         ] {
             let outcome = outcome(offsets);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
+        }
+    }
+
+    #[test]
+    fn only_a_certain_drift_is_unhealthy() {
+        use Status::{Degraded, Healthy, Unhealthy};
+        for (what, offset_ms, uncertainty_ms, status) in [
+            ("a runtime blocked for 1.2 s", -600.0, 600.0, Degraded),
+            ("a large root dispersion", 700.0, 800.0, Degraded),
+            ("a small drift", 200.0, 800.0, Degraded),
+            ("no drift", 0.0, 800.0, Healthy),
+            ("a clock behind", 700.0, 200.0, Unhealthy),
+            ("a clock ahead", -2_000.0, 600.0, Unhealthy),
+        ] {
+            let answer = ClockSample {
+                offset_ms,
+                uncertainty_ms,
+            };
+            let outcome = NtpDriftCheck::new(["ntp"]).judge(&[("ntp", answer)]);
+            assert_eq!(outcome.status(), status, "{what}");
         }
     }
 
