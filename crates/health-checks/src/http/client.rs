@@ -11,7 +11,7 @@ use http_body_util::BodyExt as _;
 use reqwest::header::TRANSFER_ENCODING;
 use reqwest::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
-use reqwest::{Body, ClientBuilder, Request, Response, StatusCode, Url, Version};
+use reqwest::{Body, ClientBuilder, Method, Request, Response, StatusCode, Url, Version};
 use tokio::time::timeout_at;
 
 use super::redirect;
@@ -195,10 +195,20 @@ pub(super) async fn send(
     deadline: Instant,
 ) -> io::Result<Response> {
     let body = request.body().and_then(Body::as_bytes).unwrap_or_default();
+    let mut headers = request.headers().clone();
+    // hyper omits the length of an empty body, to which some servers respond with 411 (RFC 9110, section 8.6).
+    if body.is_empty()
+        && matches!(
+            *request.method(),
+            Method::POST | Method::PUT | Method::PATCH
+        )
+    {
+        headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
+    }
     // Unlike `Client::execute`, this turns the URL's credentials into a header.
     let response = client
         .request(request.method().clone(), request.url().clone())
-        .headers(request.headers().clone())
+        .headers(headers)
         .body(body.to_vec())
         .send();
     let response = timeout_at(deadline.into(), response).await;

@@ -1,5 +1,7 @@
 //! HTTP checks against nginx.
 
+use std::io::Write as _;
+
 use health_checks::http::{CertificateCheck, HttpCheck};
 use health_checks::net::{DnsCheck, TcpCheck};
 use health_checks::tls::Tls;
@@ -183,4 +185,26 @@ fn a_name_server_that_hangs_takes_one_thread_per_check() {
             DnsCheck::new(host).into(),
         ]
     });
+}
+
+#[tokio::test]
+async fn an_empty_request_has_a_length_if_its_method_expects_a_body() {
+    let port = raw::serve_http(|mut stream, head| {
+        let head = head.to_lowercase();
+        let length = head
+            .lines()
+            .find_map(|line| line.strip_prefix("content-length: "));
+        let length = length.unwrap_or("none");
+        let _ = write!(stream, "HTTP/1.0 200 OK\r\n\r\nlength {length}");
+    });
+    let url = format!("http://127.0.0.1:{port}/");
+    for (method, expected) in [
+        ("POST", "length 0"),
+        ("PUT", "length 0"),
+        ("PATCH", "length 0"),
+        ("GET", "length none"),
+    ] {
+        let state = run_once(HttpCheck::new(&url).method(method).body_contains(expected)).await;
+        assert!(state.is_healthy(), "{method}: {state:?}");
+    }
 }
