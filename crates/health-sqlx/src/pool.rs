@@ -93,8 +93,9 @@ where
     /// timeout. So if no connection is available after 100 ms, one login outside of the pool finds the reason. It does
     /// not count as one of the pool's `max_connections`.
     ///
-    /// A server that rejects the credentials of that login still serves the pool's open connections, so the wait
-    /// continues. A pool that needs a new connection reports the same rejection by itself.
+    /// The pool's open connections may still work if that login has its credentials rejected, or cannot reach the host,
+    /// as when DNS fails. So the wait continues, and an unreachable host is reported only if the pool does not deliver.
+    /// A pool that needs a new connection reports the same error by itself.
     async fn acquire(&self, deadline: Instant) -> Result<PoolConnection<DB>, ServerError> {
         let mut acquire = pin!(self.wait_for_connection());
         if *lock(&self.diagnosed_run) == Some(deadline) {
@@ -105,11 +106,13 @@ where
             Ok(result) => result,
             Err(_elapsed) => match select(&mut acquire, &mut login).await {
                 Either::Left((result, _)) => result,
+                Either::Right((Err(error), _)) if *error.kind() != ErrorKind::Unreachable => {
+                    return Err(error);
+                }
                 Either::Right((logged_in, _)) => {
-                    let rejection = logged_in?;
                     let result = within(deadline, Stage::Pool, acquire).await;
                     return match result.unwrap_or_else(Err) {
-                        Err(error) if is_pool_timeout(&error) => Err(quote(error, rejection)),
+                        Err(error) if is_pool_timeout(&error) => Err(quote(error, logged_in?)),
                         result => result,
                     };
                 }

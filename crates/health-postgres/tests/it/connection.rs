@@ -10,7 +10,7 @@ use health_lag::LagSource as _;
 use health_postgres::lag::PostgresPrimary;
 use health_postgres::{ConnectionSource, PostgresCheck};
 use health_testkit::assertions::{assert_failed_with, failed_with};
-use health_testkit::harness::{Monitored, result};
+use health_testkit::harness::{Monitored, WAIT_LIMIT, result};
 use health_testkit::outage::{
     full_pools_survive_a_changed_password, only_an_outage_fails_full_pools, suspend_until_timeout,
 };
@@ -143,6 +143,54 @@ async fn exhausted_and_closed_pools(server: &Server) {
         assert_eq!(state.cause(), Cause::Reported);
         check.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_busy_pool_that_delivers_needs_no_dns() {
+    const NEVER: Duration = Duration::from_hours(1);
+    let server = start_without_password().await;
+    let options = ::sqlx::postgres::PgPoolOptions::new()
+        .max_connections(1)
+        .acquire_timeout(NEVER);
+    let pool = options.connect_lazy(&address("app", server.port)).unwrap();
+    let working = (*pool.connect_options()).clone();
+    // The resolver rejects this name without a query.
+    let unresolvable = working.clone().host("no..host");
+    let run_without_deadline = async || {
+        let run = result(PostgresCheck::new(pool.clone()).timeout(NEVER));
+        tokio::time::timeout(WAIT_LIMIT, run).await.unwrap()
+    };
+
+    let taken = pool.acquire().await.unwrap();
+    pool.set_connect_options(unresolvable.clone());
+    let (state, ()) = tokio::join!(run_without_deadline(), async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        drop(taken);
+    });
+    assert!(state.is_healthy(), "{state:?}");
+
+    // A pool that has served the check, and then does not deliver, is not merely busy.
+    pool.set_connect_options(working.clone());
+    let check = watch(PostgresCheck::new(pool.clone()));
+    check.run_until("a response", CheckState::is_healthy).await;
+    let taken = pool.acquire().await.unwrap();
+    pool.set_connect_options(unresolvable.clone());
+    let unreachable = "cannot be reached";
+    check
+        .run_until(unreachable, |state| failed_with(state, unreachable))
+        .await;
+    check.stop().await;
+
+    // A closed port and an empty pool are named without a wait.
+    pool.set_connect_options(working.port(free_port()));
+    assert_failed_with(
+        &*run_without_deadline().await,
+        "is not accepting connections",
+    );
+    pool.set_connect_options(unresolvable);
+    taken.close().await.unwrap();
+    assert_failed_with(&*run_without_deadline().await, unreachable);
+    postgres::end(server);
 }
 
 #[tokio::test(flavor = "multi_thread")]
