@@ -331,7 +331,12 @@ impl Gate {
     fn source_problem(&self, leader: &str, state: &PollState) -> Result<Option<String>, WaitError> {
         let server = state.server(leader);
         // A failed poll is the error of each known follower. An excluded follower does not count.
-        let unassigned = state.error.as_ref().filter(|_| state.followers.is_empty());
+        let single = state.single.as_ref();
+        let is_excluded = single.is_some_and(|name| self.selection.excludes(name));
+        let unassigned = state
+            .error
+            .as_ref()
+            .filter(|_| state.followers.is_empty() && !is_excluded);
         let of_followers = state.followers.iter().filter_map(|(name, reading)| {
             let error = reading.sample.as_ref().err()?;
             (!self.selection.excludes(&format!("{}{name}", state.prefix))).then_some(error)

@@ -611,3 +611,21 @@ async fn the_reason_names_a_limit_that_is_too_close_to_the_usual_delay() {
         assert_timeout(throttle.ready().await, words);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_former_primary_holds_the_throttle_unless_it_is_excluded() {
+    let (_health, monitor, ..) = polled().await;
+    let as_primary = Arc::new(Mutex::new(Some(Ok(Readings::inactive()))));
+    let old = Source(as_primary, Expected::Named("old".into()));
+    monitor
+        .poll("db", old.clone())
+        .prefix("eu:")
+        .start()
+        .unwrap();
+    sleep(secs(5)).await;
+    old.fail(SourceError::new("refused"));
+    sleep(secs(20)).await;
+    let without = |name| monitor.select().exclude(name).throttle(LIMIT);
+    assert_eq!(without("eu:old").ready().await, Ok(()));
+    assert_timeout(without("a").ready().await, "refused");
+}
