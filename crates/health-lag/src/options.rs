@@ -111,7 +111,9 @@ impl LagOptions {
     /// A follower may be missing or stopped, and a source may fail, for the same time before an alert fires.
     ///
     /// A follower always gets at least 3 intervals between samples. Before the second sample, the monitor assumes an
-    /// interval of 10 s.
+    /// interval of 10 s, or after the first one the poll interval if that is longer.
+    ///
+    /// A source of a single follower has that follower's silence. A source of several has the monitor's.
     pub fn silence(mut self, time: Duration) -> Self {
         self.silence = Some(time);
         self

@@ -17,7 +17,7 @@ const MISSED_REPORTS: u32 = 2;
 /// By default a follower without progress is stuck after this time, and stalled only at its critical limit.
 const STUCK_TIME: Duration = Duration::from_secs(10);
 /// The interval that is assumed before the second sample.
-const UNKNOWN_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const UNKNOWN_INTERVAL: Duration = Duration::from_secs(10);
 /// A level ends once the lag is this share below its limit.
 const HYSTERESIS: f64 = 0.1;
 /// A reset is over after this many samples.

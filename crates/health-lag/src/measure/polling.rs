@@ -15,7 +15,6 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout, timeout_at};
 
 use self::followers::PolledFollowers;
-use crate::alert::level::tolerance;
 use crate::clock;
 #[cfg(feature = "deserialize")]
 use crate::config::PollConfig;
@@ -180,7 +179,8 @@ impl Poller {
             .ok_or(LagError::Stopped)?;
         let registered = self.followers.register_expected();
         registered.inspect_err(|_| self.followers.unregister_all())?;
-        let (publish, state) = watch::channel(Arc::new(self.followers.initial_state()));
+        let (publish, state) =
+            watch::channel(Arc::new(self.followers.initial_state(self.interval)));
         let source = PolledSource {
             leader: self.followers.leader().to_owned(),
             state: state.clone(),
@@ -208,7 +208,7 @@ impl Poller {
 
     async fn poll_forever(&mut self, publish: &watch::Sender<Arc<PollState>>) {
         let shared = Arc::clone(&self.followers.monitor.shared);
-        let mut state = self.followers.initial_state();
+        let mut state = self.followers.initial_state(self.interval);
         let first_poll = shared.now();
         let mut log = FailureLog::default();
         let mut running = JoinSet::new();
@@ -294,7 +294,7 @@ impl Poller {
     fn time_until_last_chance(&self, state: &PollState) -> Option<Duration> {
         let shared = &self.followers.monitor.shared;
         let silence = shared.now().saturating_sub(state.succeeded_at?);
-        let time_left = tolerance(self.interval, &shared.policy).saturating_sub(silence + TICK);
+        let time_left = state.tolerance.saturating_sub(silence + TICK);
         (!time_left.is_zero()).then_some(time_left)
     }
 

@@ -153,6 +153,8 @@ pub struct PollState {
     pub unmonitored: usize,
     /// When a poll last succeeded, since the monitor was created.
     pub(crate) succeeded_at: Option<Duration>,
+    /// For how long after that the source may fail before it is unhealthy.
+    pub(crate) tolerance: Duration,
     /// The prefix of the followers' names in the monitor.
     pub(crate) prefix: String,
     /// The monitor's name of the follower, if the source reads a single one.

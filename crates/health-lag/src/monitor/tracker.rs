@@ -33,7 +33,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::alert::level::{Condition, FollowerState, Level, Observation, StateTracker};
+use crate::alert::level::{
+    Condition, FollowerState, Level, Observation, StateTracker, UNKNOWN_INTERVAL,
+};
 use crate::alert::state::AlertState;
 use crate::alert::stops::StopState;
 use crate::alert::{AlertEvent, AlertKind};
@@ -365,16 +367,22 @@ impl FollowerTracker {
     /// Updates the state at `now` without a sample.
     pub(crate) fn advance(&mut self, now: Duration, policy: &LagPolicy) -> Changes {
         let from = self.state.state();
-        // After an error the sample is known to be missing, whatever the interval is.
-        let after_error = self.source_error.as_ref().map(|_| Duration::ZERO);
-        self.state
-            .advance(now, self.interval().or(after_error), policy);
+        let interval = self.interval().or_else(|| self.first_interval());
+        self.state.advance(now, interval, policy);
         self.update_alerts(from, now, policy)
     }
 
     /// The time until the next sample is due; `None` before the second one.
     fn interval(&self) -> Option<Duration> {
         Some(self.rates.interval()?.max(self.poll.interval))
+    }
+
+    /// The interval before the second sample; `None` if [`UNKNOWN_INTERVAL`] applies.
+    fn first_interval(&self) -> Option<Duration> {
+        // A follower without any sample is reported soon, however rarely it is polled.
+        let configured = self.last.map_or(Duration::ZERO, |_| self.poll.interval);
+        // After an error the sample is known to be missing. Otherwise a slow poll may outlast a short interval.
+        (self.source_error.is_some() || configured > UNKNOWN_INTERVAL).then_some(configured)
     }
 
     fn update_alerts(&mut self, from: FollowerState, now: Duration, policy: &LagPolicy) -> Changes {

@@ -50,7 +50,7 @@ pub(crate) struct FailingSource {
 pub(crate) fn failing_sources(monitor: &LagMonitor, now: Duration) -> Vec<FailingSource> {
     let failing = monitor.sources().into_iter().filter_map(|source| {
         let state = source.state.borrow();
-        let (status, message) = source_problem(&state, now, monitor.shared.policy.silence)?;
+        let (status, message) = source_problem(&state, now)?;
         Some(FailingSource {
             server: state.server(&source.leader).to_owned(),
             status,
@@ -60,9 +60,11 @@ pub(crate) fn failing_sources(monitor: &LagMonitor, now: Duration) -> Vec<Failin
     failing.collect()
 }
 
-/// What is wrong with a source. Like its followers, it is unhealthy only after `silence` without data.
-fn source_problem(state: &PollState, now: Duration, silence: Duration) -> Option<(Status, String)> {
-    let has_data = state.succeeded_at.is_some_and(|at| now < at + silence);
+/// What is wrong with a source. Like its followers, it is unhealthy only after its tolerance without data.
+fn source_problem(state: &PollState, now: Duration) -> Option<(Status, String)> {
+    let has_data = state
+        .succeeded_at
+        .is_some_and(|at| now < at + state.tolerance);
     let problem = match (&state.error, state.unmonitored) {
         _ if state.polls == 0 => Some((Status::Unhealthy, "no response yet".to_owned())),
         (Some(error), _) if has_data => Some((Status::Degraded, error.to_string())),
@@ -199,10 +201,11 @@ mod tests {
                 polls,
                 error: fails.then(|| SourceError::new("refused")),
                 succeeded_at: succeeded_at.map(secs),
+                tolerance: secs(10),
                 unmonitored,
                 ..PollState::default()
             };
-            let problem = source_problem(&state, secs(60), secs(10));
+            let problem = source_problem(&state, secs(60));
             assert_eq!(problem.map(|(status, _)| status), expected, "{case}");
         }
     }

@@ -4,12 +4,12 @@ use std::sync::{Arc, Mutex};
 
 use health_core::{CheckStatus, Health};
 use health_lag::{
-    AlertEvent, AlertKind, Expected, FollowerReading, LagMonitor, LagSource, Readings, Sample,
-    SourceError, async_trait,
+    AlertEvent, AlertKind, Expected, FollowerReading, LagMonitor, LagOptions, LagSource, Readings,
+    Sample, SourceError, async_trait,
 };
 use tokio::time::{Instant, sleep};
 
-use crate::{alert_log, secs, started};
+use crate::{alert_log, secs};
 
 /// A source of a leader that writes one position per second.
 #[derive(Clone)]
@@ -51,14 +51,30 @@ struct Scene {
 impl Scene {
     /// Returns between two polls.
     async fn start(expected: Expected, listed: &'static str) -> Self {
-        let (health, monitor) = started();
+        Self::start_with(LagOptions::new(), 1, expected, listed).await
+    }
+
+    /// The same, with a poll every `interval` seconds.
+    async fn start_with(
+        options: LagOptions,
+        interval: u64,
+        expected: Expected,
+        listed: &'static str,
+    ) -> Self {
+        let health = Health::new();
+        health.start().unwrap();
+        let monitor = LagMonitor::with_options(&health, options).unwrap();
         let listed = Arc::new(Mutex::new(listed));
         let source = Source {
             expected,
             begin: Instant::now(),
             listed: listed.clone(),
         };
-        monitor.poll("db1", source).start().unwrap();
+        monitor
+            .poll("db1", source)
+            .interval(secs(interval))
+            .start()
+            .unwrap();
         sleep(secs(1) / 2).await;
         Self {
             health,
@@ -220,4 +236,49 @@ async fn a_prediction_that_comes_true_is_no_recovery() {
     scene.list("b", 10).await;
     let alerts = scene.monitor.alerts();
     assert!(alerts.len() == 2 && alerts.iter().all(|alert| alert.is_recovery));
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_failed_poll_only_degrades_at_any_interval() {
+    for interval in [1, 10, 25, 60] {
+        for expected in [Expected::AtLeast(1), Expected::Named("b".into())] {
+            let scene = Scene::start_with(LagOptions::new(), interval, expected.clone(), "b").await;
+            // The failure follows the first sample, and then a later one.
+            for _ in 0..2 {
+                assert_eq!(scene.list("down", 2 * interval - 1).await, NONE);
+                assert_eq!(scene.status().await, CheckStatus::Degraded, "{interval} s");
+                assert_eq!(scene.list("b", 3 * interval + 1).await, NONE);
+            }
+
+            let scene = Scene::start_with(LagOptions::new(), interval, expected, "b").await;
+            let alerts = scene.list("down", (3 * interval).max(10) + 1).await;
+            assert_eq!(alerts, ["b no_data:firing"]);
+            assert_eq!(scene.status().await, CheckStatus::Unhealthy);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_silence_of_a_follower_applies_only_to_a_source_of_that_one() {
+    for (expected, status) in [
+        (Expected::Named("b".into()), CheckStatus::Degraded),
+        (Expected::AtLeast(1), CheckStatus::Unhealthy),
+    ] {
+        let options = LagOptions::new().for_follower("b", LagOptions::new().silence(secs(60)));
+        let scene = Scene::start_with(options, 1, expected, "b").await;
+        assert_eq!(scene.list("down", 58).await, NONE);
+        assert_eq!(scene.status().await, status);
+        assert_eq!(scene.list("down", 3).await, ["b no_data:firing"]);
+        assert_eq!(scene.status().await, CheckStatus::Unhealthy);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_poll_per_minute_starts_quietly_unless_it_has_no_sample() {
+    let no_data = &["b no_data:firing"][..];
+    for (listed, alerts) in [("b", &NONE[..]), ("down", no_data), ("", no_data)] {
+        let expected = Expected::Named("b".into());
+        let scene = Scene::start_with(LagOptions::new(), 60, expected, listed).await;
+        assert_eq!(scene.list(listed, 59).await, alerts, "{listed:?}");
+    }
 }

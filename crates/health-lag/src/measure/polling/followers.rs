@@ -88,11 +88,17 @@ impl PolledFollowers {
         &self.leader
     }
 
-    /// The state before the first poll.
-    pub(super) fn initial_state(&self) -> PollState {
+    /// The state before the first poll of a source that is polled every `interval`.
+    pub(super) fn initial_state(&self, interval: Duration) -> PollState {
+        let shared = &self.monitor.shared;
+        let single = self.single.as_ref().map(|name| self.monitored_name(name));
+        let policy = single
+            .as_ref()
+            .map_or(&shared.policy, |name| shared.policy_of(name));
         PollState {
+            tolerance: tolerance(interval, policy),
             prefix: self.prefix.clone(),
-            single: self.single.as_ref().map(|name| self.monitored_name(name)),
+            single,
             ..PollState::default()
         }
     }
@@ -323,7 +329,7 @@ impl PolledFollowers {
         let now = self.monitor.now();
         let policy = &self.monitor.shared.policy;
         let silence = now.saturating_sub(state.succeeded_at.unwrap_or(first_poll));
-        let is_due = self.known.is_empty() && silence >= tolerance(self.timing.interval, policy);
+        let is_due = self.known.is_empty() && silence >= state.tolerance;
         let error = state.error.as_ref().filter(|_| is_due);
         // A leader that returns without its followers has not recovered. The alert lasts until that one fires.
         let is_short = self.headcount.missing() > 0;
