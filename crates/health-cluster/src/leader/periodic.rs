@@ -10,7 +10,7 @@ use super::job_status::Rounds;
 use super::leadership::{Halt, StopCause, TermState};
 use super::runner::{JobPublisher, Runner};
 use super::schedule::{Ending, MIN_STORED_PERIOD, RoundRecord};
-use super::turns::Turn;
+use super::turns::{Place, Turn};
 use crate::clock::{millis, rfc3339};
 use crate::store::{StoreError, Version, keys};
 
@@ -163,7 +163,12 @@ impl<'a> Schedule<'a> {
         );
         let turns = &self.context.turns;
         let delay = self.context.timings.interval;
-        Some(turns.take(job, self.timeout, delay).await)
+        let place = Place {
+            last_attempt: self.ended_ms.is_some().then_some(self.started_at),
+            timeout: self.timeout,
+            name: job.to_owned(),
+        };
+        Some(turns.take(place, delay).await)
     }
 
     /// Records the start of an attempt.

@@ -6,8 +6,15 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// A job's timeout and name. The shortest timeout goes first, because it keeps the others waiting least.
-type Place = (Duration, String);
+/// A job's place in the queue, which is ordered by these fields.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Place {
+    /// When the job's latest attempt of this term started. A job that has just had one goes behind those that wait.
+    pub(super) last_attempt: Option<Duration>,
+    /// The shortest timeout goes first, because it keeps the others waiting least.
+    pub(super) timeout: Duration,
+    pub(super) name: String,
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Turns(watch::Sender<Queue>);
@@ -36,13 +43,10 @@ pub(super) struct Turn<'a> {
 }
 
 impl Turns {
-    /// Waits for the turn of the job `name`. The other jobs get `delay` to read their records and join the queue.
+    /// Waits for the turn of a job. The other jobs get `delay` to read their records and join the queue.
     /// Cancel safe.
-    pub(super) async fn take(&self, name: &str, timeout: Duration, delay: Duration) -> Turn<'_> {
-        let turn = Turn {
-            turns: self,
-            place: (timeout, name.to_owned()),
-        };
+    pub(super) async fn take(&self, place: Place, delay: Duration) -> Turn<'_> {
+        let turn = Turn { turns: self, place };
         let mut changes = self.0.subscribe();
         self.0.send_modify(|queue| {
             queue.waiting.insert(turn.place.clone());
@@ -80,7 +84,12 @@ mod tests {
         let turns = Turns::default();
         let journal = RefCell::new(Vec::new());
         let run = async |name: &'static str, limit: u32| {
-            let _turn = turns.take(name, SECOND * limit, SECOND).await;
+            let place = Place {
+                last_attempt: None,
+                timeout: SECOND * limit,
+                name: name.to_owned(),
+            };
+            let _turn = turns.take(place, SECOND).await;
             journal.borrow_mut().push(name);
             sleep(SECOND * limit).await;
             journal.borrow_mut().push(name);

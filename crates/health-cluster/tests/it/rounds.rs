@@ -483,3 +483,24 @@ async fn a_period_or_a_timeout_of_zero_is_refused_and_the_longest_ones_work() {
     let due = humantime::format_rfc3339_seconds(due).to_string();
     assert!(due.starts_with("9999"), "{due}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn two_failing_jobs_do_not_keep_a_good_one_from_its_turn() {
+    let fleet = Fleet::new(Plan::Succeed);
+    let (_health, cluster) = fleet.join("a", PERIOD * 72).await;
+    for name in ["first", "second"] {
+        let job = Job::every(name, MINUTE, |_| pending::<()>());
+        cluster.spawn_job(job.timeout(MINUTE * 2)).unwrap();
+    }
+    // Each round is lost twice, so all three take turns.
+    for _ in 0..2 {
+        sleep(SECOND * 15).await;
+        fleet.store.set(Fault::Unavailable);
+        sleep(SECOND * 20).await;
+        fleet.store.set(Fault::None);
+    }
+    fleet.at_minute(15).await;
+    // The shorter timeouts go first, but only once.
+    assert_eq!(fleet.starts(), "a@0 a@0 a@7");
+    assert!(fleet.has_succeeded.load(Ordering::Relaxed));
+}
