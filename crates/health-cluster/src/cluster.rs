@@ -141,7 +141,8 @@ impl Cluster {
         self.shared.leadership.step_down(StopCause::Planned);
     }
 
-    /// Leaves the cluster: asks the jobs to stop, hands over, and removes this member from the list of members.
+    /// Leaves the cluster: asks the jobs to stop, hands over, and removes this member from the list of members. The
+    /// check `cluster` is unregistered.
     ///
     /// Call it only if the node is to keep running, because [`Health::stop`] and a graceful shutdown leave by
     /// themselves. It waits for the jobs, and then for at most one lease. Cancel safe: the member still leaves.

@@ -40,7 +40,7 @@ impl Driver {
         let shared = &*self.shared;
         let budgets = Budgets::new(shared);
         scopeguard::defer!(detach(shared));
-        let candidate = Candidate::new(shared, self.reporter);
+        let candidate = Candidate::new(shared, &self.reporter);
         let others = async {
             tokio::join!(
                 follow_node(shared, &budgets, self.events),
@@ -53,6 +53,10 @@ impl Driver {
             biased;
             () = campaign::run(&shared.context, &self.terms, candidate) => {}
             _ = others => {}
+        }
+        // Only a member that leaves gets here. If its task dies instead, the dropped reporter fails the check.
+        if let Some(health) = shared.health.upgrade() {
+            let _ = health.unregister(NAME);
         }
         withdraw_heartbeat(shared).await;
         #[cfg(feature = "admin")]

@@ -29,7 +29,7 @@ pub(super) struct Candidate<'a> {
 }
 
 impl<'a> Candidate<'a> {
-    pub(super) fn new(shared: &'a Shared, reporter: Reporter) -> Self {
+    pub(super) fn new(shared: &'a Shared, reporter: &'a Reporter) -> Self {
         Self {
             shared,
             check: ClusterCheck::new(shared, reporter),

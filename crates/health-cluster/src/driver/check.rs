@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use health_core::{Outcome, Reporter, Status};
 
+use crate::incidents::incident::Incident;
 use crate::shared::{Shared, State, StoreFailure};
 use crate::store::StoreError;
 
-/// If the member's task ends, the check fails with it.
+/// If the member's task dies, the check fails with it.
 pub(super) struct ClusterCheck<'a> {
     shared: &'a Shared,
-    reporter: Reporter,
+    reporter: &'a Reporter,
     /// The failure of the election since a leader was last known.
     failure: Option<StoreFailure>,
     leader_known_at: Duration,
@@ -21,7 +22,7 @@ pub(super) struct ClusterCheck<'a> {
 }
 
 impl<'a> ClusterCheck<'a> {
-    pub(super) fn new(shared: &'a Shared, reporter: Reporter) -> Self {
+    pub(super) fn new(shared: &'a Shared, reporter: &'a Reporter) -> Self {
         let now = shared.clock.now();
         Self {
             shared,
@@ -49,6 +50,11 @@ impl<'a> ClusterCheck<'a> {
         let (leader, epoch) = state.leader().unzip();
         if leader.is_some() {
             self.leader_known_at = now;
+            self.failure = None;
+        }
+        let mut faults = state.incidents.faults.iter();
+        if self.shared.requires_quorum && faults.any(|fault| fault.check == Incident::QUORUM) {
+            // No leader will come to end the failure. The heartbeats still report a store that is down.
             self.failure = None;
         }
         let outcome = self.outcome(&state, job_problems, now);

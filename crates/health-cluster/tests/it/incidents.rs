@@ -154,3 +154,22 @@ async fn all_members_name_a_diverged_one_while_the_summary_rarely_changes() {
         summaries.len()
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn without_a_quorum_the_store_is_named_only_while_it_fails() {
+    let store = FaultyStore::default();
+    let health = node("a");
+    let builder = crate::builder(&health).size(3).require_quorum();
+    builder.join(store.clone()).await.unwrap();
+    for (fault, words) in [
+        (Fault::Unavailable, "the store is unavailable"),
+        (Fault::None, "sees 1 of 3 members"),
+        (Fault::RefusesWrites, "the store is unavailable"),
+        (Fault::None, "sees 1 of 3 members"),
+    ] {
+        store.set(fault);
+        sleep(LEASE * 5).await;
+        let check = health.check_state("cluster").unwrap();
+        assert!(check.message().contains(words), "{check:?}");
+    }
+}

@@ -171,3 +171,16 @@ async fn a_fault_that_returns_is_logged_while_another_problem_degrades_the_check
     opened.retain(|line| line.contains(health_cluster::Incident::QUORUM));
     assert_eq!(opened.len(), 1, "{}", log.text());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_leaves_takes_its_check_along_without_a_warning() {
+    let log = Log::up_to(tracing::Level::WARN);
+    let _captured = log.capture();
+    let (health, cluster) = join("a", &MemoryStore::new()).await;
+    sleep(LEASE * 20).await;
+    cluster.leave().await;
+    assert!(health.check_state("cluster").is_none());
+    sleep(LEASE * 20).await;
+    assert_eq!(health.report().status, health_core::NodeStatus::Healthy);
+    assert_eq!(log.text(), "");
+}
