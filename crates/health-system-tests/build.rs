@@ -11,20 +11,27 @@ const README_CHANGES: [(&str, &str); 3] = [
     ("Router::new()", "service(pool, &shutdown)?"),
 ];
 
+/// How the tested chain of workers differs from that of the guide: its storage can fail.
+const CHAIN_CHANGES: [(&str, &str); 2] = [
+    ("&Shutdown", "&Shutdown, storage: super::Storage"),
+    (
+        "store(job).await",
+        "storage.store(job, || worker.beat()).await",
+    ),
+];
+
 fn main() -> Result<(), Box<dyn Error>> {
     let out = env::var("OUT_DIR")?;
     let write = |file: &str, code: String| fs::write(Path::new(&out).join(file), code);
-    let mut readme = block("README.md", "fn main")?;
-    for (shown, tested) in README_CHANGES {
-        if !readme.contains(shown) {
-            return Err(format!("the README's program no longer contains `{shown}`").into());
-        }
-        readme = readme.replace(shown, tested);
-    }
-    write("readme.rs", readme)?;
+    let readme = block("README.md", "fn main")?;
+    write("readme.rs", change(readme, &README_CHANGES)?)?;
     write("clean_up.rs", block("docs/shutdown.md", "fn clean_up")?)?;
     let chain = block("docs/shutdown.md", "fn spawn_chain")?;
-    write("chain.rs", export(&chain))?;
+    write("chain.rs", export(&change(chain, &CHAIN_CHANGES)?))?;
+    let program = block("docs/shutdown.md", "fn ingest")?;
+    let (_, ingest) = program.split_once("\n}\n").ok_or("no code after `main`")?;
+    let step = block("docs/shutdown.md", "fn wait_before_workers")?;
+    write("feeding_tasks.rs", export(&(step + ingest)))?;
     let keep_open = block("docs/axum.md", "fn keep_open")?;
     write("keep_open.rs", export(&keep_open))?;
     write(
@@ -42,6 +49,17 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("diesel.rs", block("docs/databases.md", "r2d2")?)?;
     write("opentelemetry.rs", block("docs/metrics.md", "Meter")?)?;
     Ok(())
+}
+
+/// Replaces each text that a document shows with the one that is tested.
+fn change(mut code: String, changes: &[(&str, &str)]) -> Result<String, String> {
+    for (shown, tested) in changes {
+        if !code.contains(shown) {
+            return Err(format!("this code no longer contains `{shown}`:\n{code}"));
+        }
+        code = code.replace(shown, tested);
+    }
+    Ok(code)
 }
 
 /// Makes the functions of `code` visible outside of the module that includes it.

@@ -238,7 +238,11 @@ impl Shutdown {
     /// let (enriched, mut queue) = tokio::sync::mpsc::channel(64);
     /// shutdown.spawn_worker("enrich", Duration::from_secs(60), |mut worker| async move {
     ///     while let Some(Some(job)) = worker.idle(accepted.recv()).await {
-    ///         enriched.send(enrich(job).await).await?;
+    ///         let job = enrich(job).await;
+    ///         // Waiting for room is no hang. Ignore the result: during a shutdown, leaving the loop here would
+    ///         // lose the job, and so would `idle(enriched.send(job))`.
+    ///         worker.idle(enriched.reserve()).await;
+    ///         enriched.send(job).await?;
     ///     }
     ///     while let Ok(job) = accepted.try_recv() {
     ///         enriched.send(enrich(job).await).await?;

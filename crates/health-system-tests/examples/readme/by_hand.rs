@@ -17,7 +17,7 @@ pub(crate) async fn run() -> Result<(), Box<dyn Error>> {
     let pool = PgPool::connect_lazy(&env::var("DATABASE_URL")?)?;
     let listener = TcpListener::bind(env::var("ADDRESS")?).await?;
     let (jobs, task) = match Part::from_env()? {
-        Some(part) => part.start_by_hand().await?.unzip(),
+        Some(part) => part.start_by_hand(&pool).await?.unzip(),
         None => (None, None),
     };
     let app = routes(pool.clone(), jobs).route("/readyz", get(|| ready(pool)));

@@ -25,6 +25,6 @@ fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
 
 /// Takes the place of the README's empty router.
 fn service(pool: sqlx::PgPool, shutdown: &Shutdown) -> Result<Router, Box<dyn std::error::Error>> {
-    let jobs = Part::from_env()?.map(|part| part.attach(shutdown));
+    let jobs = Part::from_env()?.map(|part| part.attach(shutdown, &pool));
     Ok(routes::routes(pool, jobs.transpose()?))
 }

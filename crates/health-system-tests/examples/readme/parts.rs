@@ -2,10 +2,12 @@
 
 use std::env;
 use std::error::Error;
+use std::future::pending;
 use std::io;
 
 use clap::ValueEnum;
-use health_shutdown::{Phase, Shutdown, Step};
+use health_shutdown::{Phase, Shutdown, Step, TaskTracker};
+use sqlx::PgPool;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::task::JoinHandle;
@@ -21,6 +23,12 @@ const WORKER_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) enum Part {
     /// One worker enriches each job, and a second one stores it.
     Chain,
+    /// The same, and the second one needs the database.
+    DatabaseChain,
+    /// The same, and the second one hangs.
+    HungChain,
+    /// A task prepares each job for longer than the drain delay, and then passes it to a worker.
+    FeedingTasks,
     /// Each job takes long.
     LongJob,
     /// The same, and the job shows its progress.
@@ -40,17 +48,72 @@ mod chain {
     include!(concat!(env!("OUT_DIR"), "/chain.rs"));
 }
 
+/// The first worker of `docs/shutdown.md`, and its step for tasks that feed a worker.
+mod feeding_tasks {
+    use anyhow::Context;
+    use health_shutdown::Worker;
+    use tokio::{io::AsyncWriteExt, sync::mpsc};
+
+    include!(concat!(env!("OUT_DIR"), "/feeding_tasks.rs"));
+}
+
+/// Where a chain stores its jobs.
+enum Storage {
+    Reliable,
+    Database(PgPool),
+    Hung,
+}
+
+impl Storage {
+    /// Retries after an error of the database, and calls `progress` each time.
+    async fn store(&self, job: String, progress: impl Fn()) {
+        match self {
+            Self::Reliable => {}
+            Self::Database(pool) => {
+                while sqlx::query("SELECT 1").execute(pool).await.is_err() {
+                    progress();
+                    sleep(Duration::from_secs(1)).await;
+                }
+            }
+            Self::Hung => pending().await,
+        }
+        store(job).await;
+    }
+}
+
 impl Part {
     pub(crate) fn from_env() -> Result<Option<Self>, String> {
         let name = env::var("PART").ok();
         name.map(|name| Self::from_str(&name, false)).transpose()
     }
 
+    fn storage(self, pool: &PgPool) -> Storage {
+        match self {
+            Self::DatabaseChain => Storage::Database(pool.clone()),
+            Self::HungChain => Storage::Hung,
+            _ => Storage::Reliable,
+        }
+    }
+
     /// Starts the part with the toolkit. Returns the sender for its jobs.
-    pub(crate) fn attach(self, shutdown: &Shutdown) -> Result<Sender<String>, Box<dyn Error>> {
+    pub(crate) fn attach(
+        self,
+        shutdown: &Shutdown,
+        pool: &PgPool,
+    ) -> Result<Sender<String>, Box<dyn Error>> {
         let (jobs, mut queue) = mpsc::channel(64);
         match self {
-            Self::Chain => return Ok(chain::spawn_chain(shutdown)?),
+            Self::Chain | Self::DatabaseChain | Self::HungChain => {
+                return Ok(chain::spawn_chain(shutdown, self.storage(pool))?);
+            }
+            Self::FeedingTasks => {
+                let tasks = TaskTracker::new();
+                let prepared = prepare_in_tasks(queue, tasks.clone());
+                shutdown.spawn_worker("ingest", Duration::from_secs(60), |worker| async {
+                    Ok(feeding_tasks::ingest(worker, prepared).await?)
+                })?;
+                feeding_tasks::wait_before_workers(tasks, shutdown)?;
+            }
             Self::LongJob | Self::LongJobWithBeats => {
                 shutdown.spawn_worker("jobs", WORKER_TIMEOUT, |mut worker| async move {
                     while let Some(Some(job)) = worker.idle(queue.recv()).await {
@@ -83,12 +146,17 @@ impl Part {
     /// Starts the part without the toolkit. Returns the queue and the task that empties it, if the part takes jobs.
     pub(crate) async fn start_by_hand(
         self,
+        pool: &PgPool,
     ) -> io::Result<Option<(Sender<String>, JoinHandle<()>)>> {
         let (jobs, mut queue) = mpsc::channel(64);
         let task = match self {
-            Self::Chain => tokio::spawn(async move {
-                while let Some(job) = queue.recv().await {
-                    store(enrich(job).await).await;
+            Self::Chain | Self::DatabaseChain | Self::HungChain => {
+                tokio::spawn(chain_by_hand(queue, self.storage(pool)))
+            }
+            Self::FeedingTasks => tokio::spawn(async move {
+                let mut prepared = prepare_in_tasks(queue, TaskTracker::new());
+                while let Some(line) = prepared.recv().await {
+                    println!("{line}");
                 }
             }),
             Self::LongJob | Self::LongJobWithBeats => tokio::spawn(async move {
@@ -107,6 +175,33 @@ impl Part {
         };
         Ok(Some((jobs, task)))
     }
+}
+
+async fn chain_by_hand(mut accepted: Receiver<String>, storage: Storage) {
+    let (enriched, mut queue) = mpsc::channel(64);
+    tokio::spawn(async move {
+        while let Some(job) = accepted.recv().await {
+            let _ = enriched.send(enrich(job).await).await;
+        }
+    });
+    while let Some(job) = queue.recv().await {
+        storage.store(job, || ()).await;
+    }
+}
+
+/// Spawns a task for each job, as a handler would. Returns the queue of the lines that the worker prints.
+fn prepare_in_tasks(mut accepted: Receiver<String>, tasks: TaskTracker) -> Receiver<String> {
+    let (prepared, queue) = mpsc::channel(64);
+    tokio::spawn(async move {
+        while let Some(job) = accepted.recv().await {
+            let prepared = prepared.clone();
+            tasks.spawn(async move {
+                sleep(Duration::from_secs(8)).await;
+                prepared.send(format!("stored {job}")).await
+            });
+        }
+    });
+    queue
 }
 
 /// Calls `progress` once a second.

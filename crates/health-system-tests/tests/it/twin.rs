@@ -69,6 +69,7 @@ const ROWS: &[Row] = {
         ("SIGTERM in an endless GET", |l| interrupt_endless(l, "GET /news"), (0, 0, Exited(0)), (0, 0, Running), Fails),
         ("SIGTERM in an endless POST", |l| interrupt_endless(l, "POST /news"), (0, 0, Exited(124)), (0, 0, Running), Fails),
         ("SIGTERM with jobs in a chain of workers", |l| interrupt_jobs(l, "chain", 50), (50, 50, Exited(0)), (50, 50, Exited(0)), Fails),
+        ("SIGTERM with tasks that feed a worker", |l| interrupt_jobs(l, "feeding-tasks", 32), (32, 32, Exited(0)), (32, 32, Exited(0)), Fails),
         ("a long job that beats", |l| one_job(l, "long-job-with-beats"), (1, 1, Running), (1, 1, Running), Stays),
         ("a handler panics", panic, (1, 0, Running), (1, 0, Running), Stays),
         ("the pool is overloaded", overloaded_pool, (300, 0, Running), (300, 0, Running), Stays),
@@ -92,11 +93,13 @@ const ROWS: &[Row] = {
     ]
 };
 
-/// These take minutes, and most of the machine's CPU time.
+/// These take minutes, and the CPU load takes most of the machine's CPU time.
 #[rustfmt::skip]
 const SOAK_ROWS: &[Row] = {
-    use scenarios::cpu_load;
+    use scenarios::*;
     &[
+        ("a database outage behind a chain of workers", outage_behind_a_chain, (100, 100, Running), (100, 100, Running), Recovers),
+        ("the last worker of a chain hangs", hang_in_a_chain, (100, 0, Exited(70)), (100, 0, Running), Fails),
         ("CPU load on the runtime", |l| cpu_load(l, "GET /compute"), (6_000, 0, Running), (6_000, 0, Running), MayFail),
         ("CPU load in `spawn_blocking`", |l| cpu_load(l, "GET /compute/blocking"), (6_000, 0, Running), (6_000, 0, Running), Stays),
     ]

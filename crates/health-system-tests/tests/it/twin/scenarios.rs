@@ -116,6 +116,27 @@ pub(super) fn stopped_database(launcher: &Launcher) -> Traffic {
     one_request(service, "GET /page")
 }
 
+/// The jobs fill the second queue of the chain, and the outage outlasts the workers' timeout of 60 s.
+pub(super) fn outage_behind_a_chain(launcher: &Launcher) -> Traffic {
+    let database = block_on(postgres::start());
+    let mut service = launcher
+        .spawn(Some("database-chain"), Some(database))
+        .ready();
+    service.database.as_mut().unwrap().kill();
+    let accepted = service.load("POST /jobs", 1, 100);
+    sleep(Duration::from_secs(100));
+    service.database.as_mut().unwrap().restart();
+    Some((service, accepted))
+}
+
+pub(super) fn hang_in_a_chain(launcher: &Launcher) -> Traffic {
+    let service = launcher.start_with("hung-chain");
+    let accepted = service.load("POST /jobs", 1, 100);
+    sleep(Duration::from_mins(1));
+    service.assert_toolkit_logs("`store` is hung");
+    Some((service, accepted))
+}
+
 /// A leak, or a cache that has reached its size, takes just over 95 % of the container's memory.
 pub(super) fn full_memory(launcher: &Launcher) -> Traffic {
     let service = launcher.start().limit(Cgroup::for_process, 256 << 20)?;

@@ -92,7 +92,7 @@ pub(super) struct Service {
 }
 
 impl Service {
-    fn ready(self) -> Self {
+    pub(super) fn ready(self) -> Self {
         until("readiness", || self.is_ready());
         self.with_probes()
     }
