@@ -71,7 +71,7 @@ The output is CSV, with one row for each row of the input:
   level               normal, warning or critical
   conditions          stalled, no_data, follower_ahead, reset, joined by `|`
   forecast_N          the predicted lag at the horizon N
-  lo_N, hi_N          the 90 % interval of that prediction
+  lo_N, hi_N          the interval of that prediction
   breach_in_secs      the time until the lag reaches the threshold; 0 if it has,
                       and empty if it will not or the lag is unknown
   catch_up_in_secs    the time until the follower has caught up, likewise

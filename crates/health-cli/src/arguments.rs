@@ -42,7 +42,7 @@ code 0 if done, 1 if refused or failed.
   --head LIST             the heads in the members' logs; detects a cut-off end
 
 TARGET is one of
-  http://HOST:PORT/PATH   or https://; the default path is /health
+  http://HOST:PORT/PATH   or https://; without a path and a query, /health
   unix:SOCKET[:/PATH]     HTTP over a Unix socket
   grpc:HOST:PORT[/NAME]   grpc.health.v1.Health; grpcs: with TLS
 

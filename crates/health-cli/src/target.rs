@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use reqwest::Url;
 
-/// Used if a URL has no path. `/` belongs to the application, which may answer 200 whatever its health.
+/// Used if a URL has no path and no query. `/` belongs to the application, which may answer 200 whatever its health.
 const DEFAULT_PATH: &str = "/health";
 
 /// The health endpoint of a service.

@@ -61,7 +61,8 @@ impl Cluster {
     ///
     /// One member runs all jobs. A member with a job is preferred, then a ready one, then the one with the most jobs.
     /// The leader hands over to such a member; if a failing check is the only reason, it waits for a lease first. An
-    /// unready member takes a lease that has been vacant for two lease periods, so the cluster always gets a leader.
+    /// unready member takes a lease that has been vacant for two lease periods, even if it is stuck in its startup
+    /// and so runs no job.
     ///
     /// The check `cluster` is degraded while the leader lacks a job that a live member has, or that this member
     /// [expects](crate::ClusterBuilder::expect_job).

@@ -61,7 +61,9 @@
 //! # Readiness budgets
 //!
 //! With a [`Budget`], a critical check makes this node unready only if at most that share of the members fails the same
-//! check. The share is rounded up, and one member always stays ready.
+//! check. The share is rounded up, to at most all members but one. That one may still be starting, and then none is ready.
+//!
+//! Register the check and its budget on every member, because a budget also counts the members without that check.
 //!
 //! ```
 //! use health_cluster::Budget;
@@ -80,7 +82,7 @@
 //! - A member on which the check has never passed is unready. So a faulty deployment does not replace the members that
 //!   work.
 //! - A member that sees neither the store nor a peer (feature `peers`) keeps its last decision.
-//! - A budget has no effect on a node that has not joined a cluster.
+//! - Join the cluster first: without one, `register` fails for a check with a budget.
 //!
 //! **Guarantee:** among members that have reached the store or each other for 5 intervals and a lease, the check keeps
 //! at most the budget unready. Members that are cut off, or on which the check has never passed, come in addition.
@@ -95,10 +97,11 @@
 //!
 //! # Restarts
 //!
-//! If a `CriticalPolicy` of `health-shutdown` restarts failing nodes, the members take turns. Only one restarts at a
+//! If a `CriticalPolicy` of `health-shutdown` restarts failing nodes, the members take turns. Usually one restarts at a
 //! time, or as many as the budget of the failing check allows. The next may restart once the previous one has recovered
 //! or been replaced, or after 5 minutes. A member whose critical check has never passed serves no traffic, so it does not
 //! wait. While the store is down, members restart in the order of their names, and only if they can reach a peer.
+//! Two members can restart together just after a third has returned.
 //!
 //! # Metrics
 //!

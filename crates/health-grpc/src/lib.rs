@@ -39,6 +39,9 @@
 //! otherwise wait for them. Without that crate, call [`begin_shutdown`](health_core::Health::begin_shutdown) first, and
 //! [`close_streams`](health_core::Health::close_streams) when the server should stop.
 //!
+//! **Give clients that watch health the pods' addresses**, for example through a headless Service. Behind one virtual
+//! address a client has no other server to choose, so its calls fail for the whole drain delay.
+//!
 //! # Kubernetes
 //!
 //! The kubelet sends gRPC probes without TLS. If your service uses TLS, also serve health on a plaintext port:

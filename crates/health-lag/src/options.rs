@@ -122,7 +122,8 @@ impl LagOptions {
     /// Sets how long an alert is suppressed after it has fired, unless it becomes worse. The default is 60 s. Raise it
     /// if a lag that hovers around a limit alerts too often.
     ///
-    /// A suppressed alert fires after the cooldown if its condition still holds.
+    /// A suppressed alert fires after the cooldown if its condition still holds. A follower that reconnects has no
+    /// cooldown.
     pub fn cooldown(mut self, time: Duration) -> Self {
         self.cooldown = Some(time);
         self

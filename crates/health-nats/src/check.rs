@@ -17,8 +17,8 @@ use crate::jetstream;
 /// If the service uses streams, add [`expect_jetstream`](Self::expect_jetstream).
 ///
 /// The check is unhealthy if the message does not arrive, and degraded in lame duck mode. A dedicated client notices
-/// that mode at once; the service's client only if it connects while the mode is on. As for requests, the user must be
-/// allowed to publish and subscribe to its inboxes (`_INBOX.>`).
+/// that mode at once; the service's client only if it connects while the mode is on. Allow the user to publish and
+/// subscribe to `_INBOX.>`: requests only subscribe there, but the check also publishes.
 ///
 /// The check is registered as `nats`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
 /// after 3 failures, and recovers after 2 successes. Its details are `latency_ms` (absent if the message did not

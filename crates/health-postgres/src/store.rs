@@ -48,8 +48,10 @@ const WRONG_SCHEMA: [&str; 7] = [
 ///
 /// # Connections
 ///
-/// The store opens two dedicated connections: one for the lease, and one for all other records. It
-/// takes none from a pool, so it also works while the pool is exhausted or closed. The server waits
+/// Allow two more connections for each replica in the server's limit. The store opens two dedicated
+/// ones: one for the lease, and one for all other records.
+///
+/// It takes none from a pool, so it also works while the pool is exhausted or closed. The server waits
 /// at most 1 s for a lock, and a connection that is silent for 3 s is replaced. Queries leave no
 /// session state behind, as `PgBouncer` requires in transaction mode.
 ///
@@ -59,8 +61,8 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// # The table
 ///
 /// All clusters of a database share the table `health_cluster`, in the first schema of the
-/// `search_path`. The first call creates it, which needs `CREATE` on the schema. For a role without
-/// that privilege, here `app`, add this migration:
+/// `search_path`. Create it in the service's migrations, here for the role `app`. Otherwise the first
+/// call creates it, which needs `CREATE` on the schema.
 ///
 /// ```sql
 /// CREATE TABLE health_cluster (
@@ -72,6 +74,10 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// );
 /// GRANT SELECT, INSERT, UPDATE, DELETE ON health_cluster TO app;
 /// ```
+///
+/// With a publication `FOR ALL TABLES`, **create the table on the subscribers first**, or their
+/// replication stops. On Supabase, add `REVOKE ALL ON health_cluster FROM anon, authenticated`: the
+/// table inherits the default grants, which include visitors there.
 ///
 /// A missing privilege, a wrong password and an unknown database are [`StoreError::Refused`].
 ///

@@ -34,7 +34,8 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// | the cluster serves only some slots | degraded |
 ///
 /// The state comes from `INFO` and, where they apply, `CLUSTER INFO` and `CONFIG GET`. A command that
-/// the server refuses is skipped, unless an option needs it.
+/// the server refuses is skipped, unless an option needs it. Write a custom check for Redis behind a proxy without
+/// `INFO`, such as twemproxy.
 ///
 /// The check is registered as `redis`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
 /// after 3 failures, and recovers after 2 successes. Its details are `latency_ms` (of the `PING`; absent without a

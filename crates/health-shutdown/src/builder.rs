@@ -154,7 +154,7 @@ impl ShutdownBuilder {
     /// Sets how long a phase may take. By default only the deadline of the whole shutdown limits it.
     ///
     /// Use it to keep one phase from using the time of later ones. It also becomes the default deadline of the
-    /// phase's steps.
+    /// phase's steps. For [`Phase::DrainDelay`] it limits only the steps, not the [delay](Self::drain_delay).
     pub fn phase_deadline(mut self, phase: Phase, deadline: Duration) -> Self {
         self.phase_deadlines.insert(phase, deadline);
         self

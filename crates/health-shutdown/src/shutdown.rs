@@ -170,9 +170,9 @@ impl Shutdown {
     /// With a worker, the runtime is watched as well. If any task stalls the runtime of a running node for 3 s,
     /// readiness fails; after 10 s liveness fails too.
     ///
-    /// The worker is asked to stop in [`Phase::StopServices`], after the servers. It then has `timeout`, but at
-    /// least 5 s, to return, as far as the deadline of the shutdown allows. A consumer of a broker stops sooner with
-    /// [`Worker::stop_at_signal`].
+    /// The worker is asked to stop in [`Phase::StopServices`], after the servers. It then has `timeout` to return, or
+    /// at least 5 s if it keeps beating, as far as the deadline of the shutdown allows. A consumer of a broker stops
+    /// sooner with [`Worker::stop_at_signal`].
     ///
     /// # Errors
     ///

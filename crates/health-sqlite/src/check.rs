@@ -31,6 +31,9 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// check is registered as `sqlite`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
 /// after 3 failures, and recovers after 2 successes. Its detail is `latency_ms`.
 ///
+/// **Use WAL and a busy timeout in the service.** Without them the check's reads can fail a write, and after a crash in
+/// a large transaction the check fails until the service has read the file.
+///
 /// The check only reads, because taking the write lock would make the service's transactions fail. So it does not notice
 /// a stuck writer in WAL mode, where writers do not block readers. To check that the file's directory is writable and
 /// has space left, use `DiskCheck::require_writable` of `health-checks`.
@@ -101,7 +104,7 @@ impl SqliteCheck {
     }
 
     /// Makes each run search for damage with [`PRAGMA quick_check`]. That reads the whole file, so use a separate check
-    /// that runs rarely and has a long timeout.
+    /// that runs rarely and has a long timeout. Use WAL too, or the run blocks all writes.
     ///
     /// [`PRAGMA quick_check`]: https://www.sqlite.org/pragma.html#pragma_quick_check
     pub fn enable_quick_check(mut self) -> Self {

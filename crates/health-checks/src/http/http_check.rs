@@ -38,6 +38,8 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 ///
 /// - **The default client** speaks HTTP/1.1, opens a new connection for each run, and uses no proxy.
 ///   [`with_client`](Self::with_client) uses the service's client instead.
+/// - **DNS:** use `with_client` if the check should need it only for a new connection. The default client needs it for
+///   each run.
 /// - **Redirects** are not followed by the default client; see [`max_redirects`](Self::max_redirects).
 /// - **Certificates** of servers need a subject alternative name. For a client certificate, see
 ///   [`Tls::client_certificate`].

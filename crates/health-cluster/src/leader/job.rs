@@ -103,6 +103,8 @@ impl Job {
     /// of half a lease, which doubles up to four leases (7.5 s to 60 s by default). The check `cluster` is degraded on
     /// all members until the term ends, or the job has run for its timeout plus a minute.
     ///
+    /// A periodic job that becomes an endless one needs a new name.
+    ///
     /// # Examples
     ///
     /// ```

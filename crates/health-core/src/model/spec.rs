@@ -37,15 +37,16 @@ pub struct Spec {
 /// A limit on how many members of a cluster may be unready because they fail the same check.
 ///
 /// Pass it to [`CheckExt::within`](crate::CheckExt::within) for a dependency that all replicas share, so that its
-/// outage does not take all of them out of service.
+/// outage does not take all of them out of service. Register the check and its budget on every member, because a budget
+/// also counts the members without that check.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Budget {
     share: f64,
 }
 
 impl Budget {
-    /// Creates a budget of this share of the members, from 0 to 1. The number is rounded up, and one member always
-    /// stays ready. [`Health::register`](crate::Health::register) refuses any other value.
+    /// Creates a budget of this share of the members, from 0 to 1. The number is rounded up, to at most all members
+    /// but one. [`Health::register`](crate::Health::register) refuses any other value.
     pub fn new(share: f64) -> Self {
         Self { share }
     }
@@ -54,7 +55,7 @@ impl Budget {
         (0.0..=1.0).contains(&self.share)
     }
 
-    /// How many of `members` may be unready: the share, rounded up. One always stays ready.
+    /// How many of `members` may be unready: the share, rounded up, and at most all but one.
     #[allow(
         clippy::cast_precision_loss,
         clippy::cast_possible_truncation,

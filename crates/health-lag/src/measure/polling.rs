@@ -40,13 +40,14 @@ impl LagMonitor {
     /// The monitor registers the followers that the source lists, and those that are expected by name. A follower that
     /// is no longer listed leaves the monitor, with a line in the log. That raises an alert only if fewer remain than
     /// the source [expects](LagSource::expected). The follower's [handles](crate::Follower) work again when it returns.
-    /// Followers that share a name are monitored as one, with the lag of the slowest.
+    /// Followers of one source that share a name are monitored as one, with the lag of the slowest. If two sources of one
+    /// leader use the same name, give one a [prefix](Poller::prefix): otherwise they are merged, and the last sample wins.
     ///
     /// While polls fail, the followers have no data, and their status shows the reason. If no follower is known, the
     /// source raises that alert itself.
     ///
     /// Characters that are not allowed in a name become `_`. A source may have 10,000 followers. Further followers, and
-    /// those whose name is taken, degrade the check.
+    /// those whose name another leader's follower has, degrade the check.
     ///
     /// # Examples
     ///

@@ -32,7 +32,7 @@ const SHORT_PAUSE: f64 = 4.0;
 
 /// The predicted lag at a future time, if the current rate continues.
 ///
-/// While the rate does not change, the lag lies between `lower` and `upper` in about 9 of 10 cases.
+/// `lower` and `upper` reflect the uncertainty of that rate. The real lag can lie outside of them.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Forecast {
