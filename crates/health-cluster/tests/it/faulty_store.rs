@@ -17,6 +17,8 @@ pub(crate) enum Fault {
     RefusesDeletes,
     /// Only the records of jobs cannot be written.
     RefusesJobs,
+    /// Only the lease cannot be written.
+    RefusesLease,
     Panics,
     /// Calls wait until the fault ends.
     Stalls,
@@ -84,7 +86,12 @@ impl Store for FaultyStore {
         expected: Option<&Version>,
         value: &[u8],
     ) -> Result<Version, StoreError> {
-        if matches!(*self.fault.borrow(), Fault::RefusesJobs) && key.starts_with(keys::JOBS) {
+        let is_refused = match *self.fault.borrow() {
+            Fault::RefusesJobs => key.starts_with(keys::JOBS),
+            Fault::RefusesLease => key == keys::LEADER,
+            _ => false,
+        };
+        if is_refused {
             return Err(StoreError::Refused("permission denied".into()));
         }
         self.call("put").await?.put(key, expected, value).await

@@ -173,3 +173,15 @@ async fn without_a_quorum_the_store_is_named_only_while_it_fails() {
         assert!(check.message().contains(words), "{check:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_minority_that_may_lead_reports_a_refused_lease() {
+    let store = FaultyStore::default();
+    let health = node("a");
+    let builder = crate::builder(&health).size(3);
+    builder.join(store.clone()).await.unwrap();
+    store.set(Fault::RefusesLease);
+    sleep(LEASE * 5).await;
+    let check = health.check_state("cluster").unwrap();
+    assert!(check.message().contains("permission denied"), "{check:?}");
+}
