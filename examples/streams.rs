@@ -85,6 +85,7 @@ fn every(pause: Duration) -> impl Stream<Item = Result<Event, Infallible>> {
 async fn echo(State(app): State<App>, upgrade: WebSocketUpgrade) -> Response {
     let open = app.sockets.token();
     upgrade.on_upgrade(|mut socket| async move {
+        // This also cancels a reply. If a message must not be lost, cancel only `recv`, as `docs/axum.md` does.
         tokio::select! {
             () = echo_messages(&mut socket) => {}
             () = app.health.streams_closed() => close(&mut socket).await,

@@ -111,7 +111,7 @@ impl LagOptions {
     /// A follower may be missing or stopped, and a source may fail, for the same time before an alert fires.
     ///
     /// A follower always gets at least 3 intervals between samples. Before the second sample, the monitor assumes an
-    /// interval of 10 s, or after the first one the poll interval if that is longer.
+    /// interval of 10 s. A longer poll interval applies from the first sample.
     ///
     /// A source of a single follower has that follower's silence. A source of several has the monitor's.
     pub fn silence(mut self, time: Duration) -> Self {
@@ -122,8 +122,8 @@ impl LagOptions {
     /// Sets how long an alert is suppressed after it has fired, unless it becomes worse. The default is 60 s. Raise it
     /// if a lag that hovers around a limit alerts too often.
     ///
-    /// A suppressed alert fires after the cooldown if its condition still holds. A follower that reconnects has no
-    /// cooldown.
+    /// A suppressed alert fires after the cooldown if its condition still holds. A follower that leaves the monitor and
+    /// reconnects has no cooldown.
     pub fn cooldown(mut self, time: Duration) -> Self {
         self.cooldown = Some(time);
         self

@@ -144,6 +144,7 @@ where
         let rejection = match finish_login(deadline, Box::pin(login)).await {
             Ok(()) => None,
             Err(error) if *error.kind() == ErrorKind::Credentials => Some(error),
+            // The run stays undiagnosed, or its next query would report an unreachable host as a busy pool.
             Err(error) => return Err(error),
         };
         *lock(&self.diagnosed_run) = Some(deadline);

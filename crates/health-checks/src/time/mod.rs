@@ -75,7 +75,7 @@ impl NtpDriftCheck {
 
     /// Sets the drifts from which the check is degraded and unhealthy. The defaults are 100 ms and 500 ms. Choose them
     /// below the drift that your protocol tolerates. A server agrees if its distance from the median is at most
-    /// `degraded` plus its uncertainty.
+    /// `degraded` plus its uncertainty. The uncertainty of the measurement is added to `unhealthy` too.
     ///
     /// Registration fails unless 1 µs ≤ `degraded` ≤ `unhealthy` ≤ 24 h.
     pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Self {

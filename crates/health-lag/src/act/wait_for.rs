@@ -63,10 +63,10 @@ impl Follower {
     /// After an error, read from the leader. The call keeps working while the node drains.
     ///
     /// - [`WaitError::Timeout`] with the reason.
-    /// - [`WaitError::Unavailable`], without waiting, if the follower has left, its source has failed for 2 s (a poll
-    ///   that still hangs has not), or it is in another epoch: a failover may have lost the write. Also if it lacks the
-    ///   position and is stopped, is stalled, or has applied nothing for `timeout` (at least 2 s, and by default at
-    ///   most 10 s).
+    /// - [`WaitError::Unavailable`], without waiting, if the follower has left, or is in another epoch: a failover may
+    ///   have lost the write. Also if its source has failed and has had no sample for 2 s, but not while a poll hangs.
+    ///   Also if it lacks the position and is stopped, is stalled, or has applied nothing for `timeout` (at least 2 s,
+    ///   and by default at most 10 s).
     /// - Another error if the follower is unregistered or has no positions, or if the node has stopped.
     ///
     /// # Cancel safety
