@@ -61,7 +61,8 @@
 //! # Readiness budgets
 //!
 //! With a [`Budget`], a critical check makes this node unready only if at most that share of the members fails the same
-//! check. The share is rounded up, to at most all members but one. While the others are starting, none may be ready.
+//! check. The share is rounded up, to at most all members but one. It can happen that no member is ready while the
+//! others start.
 //!
 //! Register the check and its budget on every member, because a budget also counts the members without that check.
 //!

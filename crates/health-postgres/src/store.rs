@@ -49,11 +49,11 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// # Connections
 ///
 /// Allow two more connections for each replica in the server's limit. The store opens two dedicated
-/// ones: one for the lease, and one for all other records.
+/// ones: one for the lease, and one for all other records. It takes none from a pool, so it also works
+/// while the pool is exhausted or closed.
 ///
-/// It takes none from a pool, so it also works while the pool is exhausted or closed. The server waits
-/// at most 1 s for a lock, and a connection that is silent for 3 s is replaced. Queries leave no
-/// session state behind, as `PgBouncer` requires in transaction mode.
+/// The server waits at most 1 s for a lock, and a connection that is silent for 3 s is replaced. Queries
+/// leave no session state behind, as `PgBouncer` requires in transaction mode.
 ///
 /// PostgreSQL has no timeout for a commit that waits for a synchronous standby. Such a commit keeps
 /// its server process: at most three for the whole cluster.

@@ -47,8 +47,7 @@ impl LagMonitor {
     /// source raises that alert itself.
     ///
     /// Characters that are not allowed in a name become `_`. A source may have 10,000 followers. Further followers, and
-    /// those that cannot be registered, for example because another leader has a follower of that name,
-    /// degrade the check.
+    /// those that cannot be registered, for example because another leader has a follower of that name, degrade the check.
     ///
     /// # Examples
     ///
