@@ -160,9 +160,9 @@ impl Shutdown {
     /// and `?` works with any error.
     ///
     /// If it panics, returns before the shutdown, or hangs, the service shuts down with exit code 70. It hangs if it
-    /// spends `timeout` outside of [`Worker::idle`] without a [`Worker::beat`]. Time in which the process is
-    /// suspended does not count. A dedicated thread watches each worker, so one that blocks the runtime is detected
-    /// too. With a [`CriticalPolicy`](crate::CriticalPolicy), guards can delay the shutdown.
+    /// spends `timeout` outside of [`Worker::wait`] and [`Worker::idle`] without a [`Worker::beat`]. Time in which
+    /// the process is suspended does not count. A dedicated thread watches each worker, so one that blocks the runtime
+    /// is detected too. With a [`CriticalPolicy`](crate::CriticalPolicy), guards can delay the shutdown.
     ///
     /// `timeout` must exceed the longest wait of any client that the worker uses. For example, sqlx waits 30 s for a
     /// connection, so a shorter timeout would restart the service in each outage of its database.
@@ -170,9 +170,10 @@ impl Shutdown {
     /// With a worker, the runtime is watched as well. If any task stalls the runtime of a running node for 3 s,
     /// readiness fails; after 10 s liveness fails too.
     ///
-    /// The worker is asked to stop in [`Phase::StopServices`], after the servers. It then has `timeout` to return, or
-    /// at least 5 s if it keeps beating, as far as the deadline of the shutdown allows. A consumer of a broker stops
-    /// sooner with [`Worker::stop_at_signal`].
+    /// All workers are asked to stop at the same time, in [`Phase::StopServices`], after the servers. A worker then
+    /// has `timeout` once to return, even if it beats, as far as the deadline of the shutdown allows. That time must
+    /// cover its queue, and the remaining work of whatever feeds it. If `timeout` is below 5 s, a worker that keeps
+    /// beating has 5 s. A consumer of a broker stops sooner with [`Worker::stop_at_signal`].
     ///
     /// # Errors
     ///
@@ -181,45 +182,7 @@ impl Shutdown {
     ///
     /// # Examples
     ///
-    /// [`Worker::idle`] returns `None` even if jobs are still queued, so a second loop finishes them.
-    ///
-    /// ```
-    /// # use std::sync::atomic::{AtomicU32, Ordering};
-    /// # use std::time::Duration;
-    /// # static DONE: AtomicU32 = AtomicU32::new(0);
-    /// # fn jobs_done() -> u32 { DONE.load(Ordering::Relaxed) }
-    /// # async fn process(_job: u32) {
-    /// #     tokio::time::sleep(Duration::from_millis(200)).await;
-    /// #     DONE.fetch_add(1, Ordering::Relaxed);
-    /// # }
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let shutdown = health_shutdown::Shutdown::new(&health_core::Health::new())?;
-    /// let (jobs, mut queue) = tokio::sync::mpsc::channel(64);
-    /// shutdown.spawn_worker("ingest", Duration::from_secs(60), |mut worker| async move {
-    ///     while let Some(Some(job)) = worker.idle(queue.recv()).await {
-    ///         process(job).await;
-    ///     }
-    ///     // Refuse new jobs, and finish those that were accepted.
-    ///     queue.close();
-    ///     while let Some(job) = queue.recv().await {
-    ///         process(job).await;
-    ///     }
-    /// })?;
-    ///
-    /// for job in 0..50 {
-    ///     jobs.send(job).await?;
-    /// }
-    /// shutdown.request("the example is over");
-    /// assert_eq!(shutdown.run().await.exit_code(), 0);
-    /// assert_eq!(jobs_done(), 50);
-    /// # Ok(()) }
-    /// ```
-    ///
-    /// All workers are asked to stop at the same time. So **a worker that is fed by another one** must neither close
-    /// its queue nor end with a loop of `try_recv`: both lose the jobs that are still on their way. Its second loop
-    /// waits with `recv` until the feeding worker has returned. For that, only the feeding worker may hold a sender,
-    /// and the `timeout` of the fed worker must cover the last jobs of both.
+    /// One worker feeds another. Each loop ends when its queue is empty and has no sender left, so no job is lost.
     ///
     /// ```
     /// # use std::sync::atomic::{AtomicU32, Ordering};
@@ -234,36 +197,28 @@ impl Shutdown {
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let shutdown = health_shutdown::Shutdown::new(&health_core::Health::new())?;
-    /// # let (jobs, mut accepted) = tokio::sync::mpsc::channel(64);
+    /// let (jobs, mut accepted) = tokio::sync::mpsc::channel(64);
     /// let (enriched, mut queue) = tokio::sync::mpsc::channel(64);
     /// shutdown.spawn_worker("enrich", Duration::from_secs(60), |mut worker| async move {
-    ///     while let Some(Some(job)) = worker.idle(accepted.recv()).await {
-    ///         let job = enrich(job).await;
-    ///         // Waiting for room is no hang. Ignore the result: during a shutdown, leaving the loop here would
-    ///         // lose the job, and so would `idle(enriched.send(job))`.
-    ///         worker.idle(enriched.reserve()).await;
-    ///         enriched.send(job).await?;
-    ///     }
-    ///     while let Ok(job) = accepted.try_recv() {
-    ///         enriched.send(enrich(job).await).await?;
+    ///     while let Some(job) = worker.wait(accepted.recv()).await {
+    ///         worker.wait(enriched.send(enrich(job).await)).await?;
     ///     }
     ///     Ok(())
     /// })?;
     /// shutdown.spawn_worker("store", Duration::from_secs(60), |mut worker| async move {
-    ///     while let Some(Some(job)) = worker.idle(queue.recv()).await {
-    ///         store(job).await;
-    ///     }
-    ///     while let Some(job) = queue.recv().await {
+    ///     while let Some(job) = worker.wait(queue.recv()).await {
     ///         store(job).await;
     ///     }
     /// })?;
     ///
-    /// # for job in 0..50 {
-    /// #     jobs.send(job).await?;
-    /// # }
-    /// # shutdown.request("the example is over");
-    /// # assert_eq!(shutdown.run().await.exit_code(), 0);
-    /// # assert_eq!(jobs_stored(), 50);
+    /// for job in 0..50 {
+    ///     jobs.send(job).await?;
+    /// }
+    /// shutdown.request("the example is over");
+    /// // In a service, the handlers own the sender, and it is dropped with the server.
+    /// drop(jobs);
+    /// assert_eq!(shutdown.run().await.exit_code(), 0);
+    /// assert_eq!(jobs_stored(), 50);
     /// # Ok(()) }
     /// ```
     pub fn spawn_worker<F, Fut>(

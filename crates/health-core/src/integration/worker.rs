@@ -74,10 +74,36 @@ impl Worker {
         }
     }
 
-    /// Awaits `work`, such as the next job or the next tick of a timer. The worker is not hung while it waits here,
-    /// and its timeout starts over afterwards.
+    /// Awaits `work` to its end, and returns its output. Use it to receive from a channel, and to send to one.
+    ///
+    /// The worker is not hung while it waits here, until it must stop. From then on its timeout applies. So a loop over
+    /// `worker.wait(queue.recv())` finishes every job, and ends when the last sender has been dropped. If a sender
+    /// remains, the worker is aborted, the shutdown fails, and the code after the loop does not run.
+    ///
+    /// This method is for `Shutdown::spawn_worker`. Use [`idle`](Self::idle) in an endless job of a cluster, whose
+    /// senders survive a handover, and to wait for a lag throttle, which may stay closed during the shutdown.
+    ///
+    /// Cancel safe if `work` is.
+    pub async fn wait<F: IntoFuture>(&mut self, work: F) -> F::Output {
+        let mut work = pin!(work.into_future());
+        if let Some(output) = self.idle(&mut work).await {
+            return output;
+        }
+        let output = work.await;
+        self.beat();
+        output
+    }
+
+    /// Awaits `work` until the worker must stop. Use it for a wait that would not end by itself, such as that for the
+    /// next tick of a timer. The worker is not hung while it waits here, and its timeout starts over afterwards.
     ///
     /// Returns `None`, and drops `work`, when the worker must stop. Cancel safe if `work` is.
+    ///
+    /// **Do not pass a call that takes a job from a server**, such as `BLPOP` or `UPDATE … RETURNING`. The server still
+    /// runs the abandoned call, and the job that it takes is lost. Instead, call
+    /// [`stop_at_signal`](Self::stop_at_signal), and loop until [`is_stopping`](Self::is_stopping) with a fetch that
+    /// waits 1 s and a [`beat`](Self::beat). The fetch needs a connection that is not shared, and whose response
+    /// timeout exceeds that wait. The `redis` crate gives up after 500 ms by default.
     pub async fn idle<F: IntoFuture>(&mut self, work: F) -> Option<F::Output> {
         self.activity.waiting.fetch_add(1, Ordering::Relaxed);
         let _waiting = WaitGuard(self);

@@ -32,8 +32,9 @@ const PHASE: Phase = Phase::StopServices;
 const BLOCKED_AFTER: Duration = Duration::from_secs(2);
 const BLOCKED_TICK: Duration = Duration::from_millis(100);
 
-const IGNORED_STOP: &str =
-    "the worker was still in a job, or ignored `is_stopping` and the `None` from `idle`";
+/// Why a worker may not have returned after it was asked to stop.
+const NOT_STOPPED: &str = "the worker was still in a job, waited for a channel that still had a sender, \
+    or ignored `is_stopping` and the `None` from `idle`";
 
 struct Supervisor {
     name: String,
@@ -105,7 +106,7 @@ where
         let result = supervisor.result.wait().await;
         Ok(result.clone().map_err(|failure| failure.to_string())?)
     });
-    step.abort_hint = Some(IGNORED_STOP);
+    step.abort_hint = Some(NOT_STOPPED);
     step.task = Some(running);
     step.drains = Some(timeout);
     shutdown.insert_step(PHASE, step);
@@ -214,7 +215,14 @@ impl Supervisor {
     fn fail_as_hung(&self, task: task::Id) {
         self.all.has_hung.store(true, Ordering::Relaxed);
         let timeout = self.timeout;
-        let how = format!("is hung: it has not called `beat` or `idle` for {timeout:?}");
+        let how = if self.worker.worker(None).is_stopping() {
+            format!(
+                "is hung: it must stop, but has been in a job, or waiting for a channel that still has a sender, \
+                 for {timeout:?}"
+            )
+        } else {
+            format!("is hung: it has not called `beat`, `idle` or `wait` for {timeout:?}")
+        };
         self.fail(task, &how, None);
     }
 

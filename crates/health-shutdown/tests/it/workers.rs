@@ -3,7 +3,8 @@
 use std::future::pending;
 
 use health_core::{Health, Probe};
-use health_shutdown::{Phase, StepResult, Worker};
+use health_shutdown::{Phase, Shutdown, StepResult, Worker};
+use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use crate::critical::{VetoingExtension, policy};
@@ -36,6 +37,7 @@ async fn a_failed_worker_gives_exit_code_70() {
         );
         let expected = format!("worker `ingest` {how}");
         assert!(report.reason.to_string().starts_with(&expected), "{report}");
+        assert!(!report.to_string().contains("sender"), "{report}");
         assert_eq!(report.steps[0].elapsed, Some(secs(0)), "no wait for it");
     }
 }
@@ -156,4 +158,65 @@ async fn after_a_server_that_hangs_the_worker_and_the_flush_have_time_and_no_bla
         assert_eq!(report.steps[1].result, Some(expected), "{report}");
         assert_eq!(report.steps[2].result, Some(StepResult::Done), "{report}");
     }
+}
+
+/// Spawns the obvious worker for a channel. Returns the sender, and the journal of the finished jobs.
+fn spawn_receiver(shutdown: &Shutdown, timeout: u64) -> (mpsc::Sender<()>, Journal) {
+    let (jobs, mut queue) = mpsc::channel(64);
+    let journal = Journal::new();
+    let notes = journal.clone();
+    let work = |mut worker: Worker| async move {
+        while worker.wait(queue.recv()).await.is_some() {
+            notes.note("job");
+        }
+    };
+    shutdown.spawn_worker("jobs", secs(timeout), work).unwrap();
+    (jobs, journal)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_wait_before_the_stop_leaves_the_whole_timeout_for_an_untracked_task() {
+    let (health, shutdown) = running();
+    let shutdown = shutdown.install().unwrap();
+    let (jobs, journal) = spawn_receiver(&shutdown, 10);
+    sleep(secs(1_000)).await;
+    assert!(health.verdict(Probe::Live).passing);
+
+    let _weak = jobs.downgrade();
+    // The worker is asked to stop after the drain delay of 5 s.
+    tokio::spawn(async move {
+        sleep(secs(13)).await;
+        jobs.send(()).await.unwrap();
+    });
+    shutdown.request("a test");
+    let report = shutdown.run().await;
+    assert_eq!(report.exit_code(), 0, "{report}");
+    assert_eq!(journal.lines(), ["1013.0 job"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kept_sender_loses_no_job_and_is_named_in_the_report() {
+    for (timeout, exit_code, words) in [(60, 124, "aborted"), (2, 71, "is hung")] {
+        let shutdown = running().1.install().unwrap();
+        let (jobs, journal) = spawn_receiver(&shutdown, timeout);
+        shutdown.request("a test");
+        jobs.send(()).await.unwrap();
+        let report = shutdown.run().await;
+        assert_eq!(report.exit_code(), exit_code, "{report}");
+        assert!(report.to_string().contains(words), "{report}");
+        assert!(report.to_string().contains("a sender"), "{report}");
+        assert_eq!(journal.lines(), ["0.0 job"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hang_between_two_waits_gives_exit_code_70() {
+    let shutdown = running().1.install().unwrap();
+    let work = |mut worker: Worker| async move {
+        worker.wait(sleep(secs(100))).await;
+        pending::<()>().await;
+    };
+    shutdown.spawn_worker("jobs", secs(20), work).unwrap();
+    assert!(timeout(secs(119), shutdown.announced()).await.is_err());
+    assert_eq!(shutdown.run().await.exit_code(), 70);
 }
