@@ -94,16 +94,14 @@ async fn write_orders(
     mut queue: Receiver<String>,
     mut journal: File,
 ) -> Result<(), BoxError> {
-    // Waiting in `idle` does not count as hanging. It returns `None` when the worker must stop.
-    while let Some(Some(order)) = worker.idle(queue.recv()).await {
+    // The loop ends when the server has stopped, and every accepted order is written.
+    while let Some(order) = worker.wait(queue.recv()).await {
         journal.write_all(order.as_bytes()).await?;
+        if queue.is_empty() {
+            journal.flush().await?;
+        }
     }
-    // The server has stopped. The orders that it accepted are still written. `try_recv` suits only a queue that no other
-    // worker feeds.
-    while let Ok(order) = queue.try_recv() {
-        journal.write_all(order.as_bytes()).await?;
-    }
-    Ok(journal.flush().await?)
+    Ok(())
 }
 
 fn journal_exists(path: PathBuf) -> Registration {

@@ -35,7 +35,7 @@ async fn ingest(mut worker: Worker, mut queue: Receiver<u32>) {
     while let Some(Some(job)) = worker.idle(queue.recv()).await {
         process(job).await;
     }
-    // Refuse new jobs, and finish those that were accepted. A worker that is fed by another one must not close its queue.
+    // `main` keeps its sender, so the queue never ends by itself. Refuse new jobs, and finish those that were accepted.
     queue.close();
     while let Some(job) = queue.recv().await {
         worker.beat();

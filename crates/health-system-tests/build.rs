@@ -20,6 +20,26 @@ const CHAIN_CHANGES: [(&str, &str); 2] = [
     ),
 ];
 
+/// How the tested consumer of Redis differs from that of the guide: it passes its jobs to the test.
+const CONSUME_CHANGES: [(&str, &str); 2] = [
+    ("redis::Client", "redis::Client, jobs: super::Jobs"),
+    (
+        r#"println!("stored {job}")"#,
+        "jobs.send(job).await.unwrap()",
+    ),
+];
+
+/// How the tested WebSocket differs from that of the guide: it feeds a worker.
+const SOCKET_CHANGES: [(&str, &str); 4] = [
+    ("&TaskTracker", "&TaskTracker, jobs: super::Jobs"),
+    ("&mut socket)", "&mut socket, &jobs)"),
+    ("&mut WebSocket", "&mut WebSocket, jobs: &super::Jobs"),
+    (
+        r#"println!("stored {text}")"#,
+        "super::submit_late(jobs, &text, socket).await",
+    ),
+];
+
 fn main() -> Result<(), Box<dyn Error>> {
     let out = env::var("OUT_DIR")?;
     let write = |file: &str, code: String| fs::write(Path::new(&out).join(file), code);
@@ -30,8 +50,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("chain.rs", export(&change(chain, &CHAIN_CHANGES)?))?;
     let program = block("docs/shutdown.md", "fn ingest")?;
     let (_, ingest) = program.split_once("\n}\n").ok_or("no code after `main`")?;
-    let step = block("docs/shutdown.md", "fn wait_before_workers")?;
-    write("feeding_tasks.rs", export(&(step + ingest)))?;
+    write("ingest.rs", export(ingest))?;
+    let consume = block("docs/shutdown.md", "fn consume")?;
+    write("consume.rs", export(&change(consume, &CONSUME_CHANGES)?))?;
+    let sockets = block("docs/axum.md", "WebSocketUpgrade")?;
+    write("sockets.rs", export(&change(sockets, &SOCKET_CHANGES)?))?;
     let keep_open = block("docs/axum.md", "fn keep_open")?;
     write("keep_open.rs", export(&keep_open))?;
     write(
@@ -39,7 +62,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         block("docs/databases.md", "after_release")?,
     )?;
     write("adopt.rs", block("docs/shutdown.md", "fn adopt")?)?;
-    write("tracker.rs", block("docs/shutdown.md", "TaskTracker")?)?;
+    let tracker = block("docs/shutdown.md", "TaskTracker")?;
+    write("tracker.rs", export(&tracker))?;
     write("cluster_guide.rs", block("docs/cluster.md", "fn main")?)?;
     write(
         "budget_guide.rs",

@@ -29,6 +29,10 @@ pub(crate) enum Part {
     HungChain,
     /// A task prepares each job for longer than the drain delay, and then passes it to a worker.
     FeedingTasks,
+    /// The same, and no step waits for the tasks.
+    UntrackedTasks,
+    /// The same, and a sender of the jobs is never dropped.
+    KeptSender,
     /// Each job takes long.
     LongJob,
     /// The same, and the job shows its progress.
@@ -48,13 +52,14 @@ mod chain {
     include!(concat!(env!("OUT_DIR"), "/chain.rs"));
 }
 
-/// The first worker of `docs/shutdown.md`, and its step for tasks that feed a worker.
-mod feeding_tasks {
+/// The first worker of `docs/shutdown.md`, and its step for spawned tasks.
+mod guide {
     use anyhow::Context;
     use health_shutdown::Worker;
     use tokio::{io::AsyncWriteExt, sync::mpsc};
 
-    include!(concat!(env!("OUT_DIR"), "/feeding_tasks.rs"));
+    include!(concat!(env!("OUT_DIR"), "/ingest.rs"));
+    include!(concat!(env!("OUT_DIR"), "/tracker.rs"));
 }
 
 /// Where a chain stores its jobs.
@@ -106,17 +111,20 @@ impl Part {
             Self::Chain | Self::DatabaseChain | Self::HungChain => {
                 return Ok(chain::spawn_chain(shutdown, self.storage(pool))?);
             }
-            Self::FeedingTasks => {
+            Self::FeedingTasks | Self::UntrackedTasks => {
                 let tasks = TaskTracker::new();
-                let prepared = prepare_in_tasks(queue, tasks.clone());
-                shutdown.spawn_worker("ingest", Duration::from_secs(60), |worker| async {
-                    Ok(feeding_tasks::ingest(worker, prepared).await?)
-                })?;
-                feeding_tasks::wait_before_workers(tasks, shutdown)?;
+                spawn_ingest(shutdown, prepare_in_tasks(queue, tasks.clone()))?;
+                if self == Self::FeedingTasks {
+                    guide::wait_for(tasks, shutdown)?;
+                }
+            }
+            Self::KeptSender => {
+                spawn_ingest(shutdown, prepare_in_tasks(queue, TaskTracker::new()))?;
+                std::mem::forget(jobs.clone());
             }
             Self::LongJob | Self::LongJobWithBeats => {
                 shutdown.spawn_worker("jobs", WORKER_TIMEOUT, |mut worker| async move {
-                    while let Some(Some(job)) = worker.idle(queue.recv()).await {
+                    while let Some(job) = worker.wait(queue.recv()).await {
                         work_long(|| {
                             if self == Self::LongJobWithBeats {
                                 worker.beat();
@@ -129,7 +137,7 @@ impl Part {
             }
             Self::FailingJob => {
                 shutdown.spawn_worker("jobs", WORKER_TIMEOUT, |mut worker| async move {
-                    worker.idle(queue.recv()).await;
+                    worker.wait(queue.recv()).await;
                     Err("invalid job".into())
                 })?;
             }
@@ -153,12 +161,14 @@ impl Part {
             Self::Chain | Self::DatabaseChain | Self::HungChain => {
                 tokio::spawn(chain_by_hand(queue, self.storage(pool)))
             }
-            Self::FeedingTasks => tokio::spawn(async move {
-                let mut prepared = prepare_in_tasks(queue, TaskTracker::new());
-                while let Some(line) = prepared.recv().await {
-                    println!("{line}");
-                }
-            }),
+            Self::FeedingTasks | Self::UntrackedTasks | Self::KeptSender => {
+                tokio::spawn(async move {
+                    let mut prepared = prepare_in_tasks(queue, TaskTracker::new());
+                    while let Some(line) = prepared.recv().await {
+                        println!("{line}");
+                    }
+                })
+            }
             Self::LongJob | Self::LongJobWithBeats => tokio::spawn(async move {
                 while let Some(job) = queue.recv().await {
                     work_long(|| ()).await;
@@ -173,8 +183,20 @@ impl Part {
             }
             Self::Reload => return handle_hangup().map(|()| None),
         };
+        if self == Self::KeptSender {
+            std::mem::forget(jobs.clone());
+        }
         Ok(Some((jobs, task)))
     }
+}
+
+fn spawn_ingest(
+    shutdown: &Shutdown,
+    queue: Receiver<String>,
+) -> Result<(), health_shutdown::Error> {
+    shutdown.spawn_worker("ingest", Duration::from_secs(60), |worker| async {
+        Ok(guide::ingest(worker, queue).await?)
+    })
 }
 
 async fn chain_by_hand(mut accepted: Receiver<String>, storage: Storage) {

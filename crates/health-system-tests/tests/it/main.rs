@@ -32,3 +32,4 @@ mod shutdown_guide;
 mod startup;
 mod streams;
 mod twin;
+mod worker_guide;

@@ -11,12 +11,6 @@ include!(concat!(env!("OUT_DIR"), "/adopt.rs"));
 
 mod tracker {
     include!(concat!(env!("OUT_DIR"), "/tracker.rs"));
-
-    pub(super) fn attach(shutdown: &Shutdown) -> TaskTracker {
-        let tasks = TaskTracker::new();
-        wait_for(tasks.clone(), shutdown).unwrap();
-        tasks
-    }
 }
 
 mod closing {
@@ -53,7 +47,8 @@ async fn an_adopted_task_is_cancelled_and_a_spawned_one_finishes() {
     let health = Health::new();
     let shutdown = Shutdown::new(&health).unwrap();
     adopt(&shutdown).unwrap();
-    let tasks = tracker::attach(&shutdown);
+    let tasks = health_shutdown::TaskTracker::new();
+    tracker::wait_for(tasks.clone(), &shutdown).unwrap();
     health.start().unwrap();
     sleep(Duration::from_mins(5)).await;
     assert!(!shutdown.is_announced());

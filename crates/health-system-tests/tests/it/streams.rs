@@ -8,7 +8,7 @@ use health_testkit::harness::WAIT_LIMIT;
 
 use crate::process::{Node, binary};
 
-const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
+pub(crate) const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
                        sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
 
 /// Sends a request, and waits until the response begins.

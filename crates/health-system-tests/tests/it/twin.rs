@@ -70,6 +70,8 @@ const ROWS: &[Row] = {
         ("SIGTERM in an endless POST", |l| interrupt_endless(l, "POST /news"), (0, 0, Exited(124)), (0, 0, Running), Fails),
         ("SIGTERM with jobs in a chain of workers", |l| interrupt_jobs(l, "chain", 50), (50, 50, Exited(0)), (50, 50, Exited(0)), Fails),
         ("SIGTERM with tasks that feed a worker", |l| interrupt_jobs(l, "feeding-tasks", 32), (32, 32, Exited(0)), (32, 32, Exited(0)), Fails),
+        ("SIGTERM with untracked tasks that feed a worker", |l| interrupt_jobs(l, "untracked-tasks", 32), (32, 32, Exited(0)), (32, 32, Exited(0)), Fails),
+        ("SIGTERM with a sender that is never dropped", |l| interrupt_jobs(l, "kept-sender", 32), (32, 32, Exited(124)), (32, 32, Running), Fails),
         ("a long job that beats", |l| one_job(l, "long-job-with-beats"), (1, 1, Running), (1, 1, Running), Stays),
         ("a handler panics", panic, (1, 0, Running), (1, 0, Running), Stays),
         ("the pool is overloaded", overloaded_pool, (300, 0, Running), (300, 0, Running), Stays),
