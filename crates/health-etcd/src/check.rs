@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use etcd_client::{Client, Error, GetOptions};
+use etcd_client::{AlarmAction, AlarmType, Client, Error, GetOptions};
 use health_checks::InvalidSettings;
 use health_checks::server::{self, ServerError, Stage, timed, within};
 use health_core::{Check, CheckContext, Outcome, Registration};
@@ -13,7 +13,7 @@ use tonic::Status;
 use crate::NAME;
 use crate::connection::ConnectionSource;
 use crate::error::{is_permission_denied, server_error};
-use crate::member::MemberStatus;
+use crate::member::{MemberDetails, MemberStatus};
 
 /// The key that etcd's own `/health` reads. It need not exist.
 const KEY: &str = "health";
@@ -29,6 +29,10 @@ const KEY: &str = "health";
 /// read; absent without a response), `version`, `is_leader` (of the member that responded), `db_size_bytes`,
 /// `db_used_bytes` (what defragmentation would leave) and `alarms` (of all members; etcd reports them since version
 /// 3.4).
+///
+/// Some releases of etcd, such as 3.5.30, show a member's status only to `root`. For another user the check then lists
+/// the alarms instead, and its details are only `latency_ms` and `alarms`. If etcd denies that too, the read alone
+/// decides and `alarms` is absent, so the check misses a full or corrupt database.
 ///
 /// With several endpoints, the check passes while any of them has a quorum.
 /// To check each member, register a check for each.
@@ -117,16 +121,36 @@ async fn response<T>(
 }
 
 async fn status(client: Client) -> Result<MemberStatus, Error> {
-    let status = client.maintenance_client().status().await?;
+    let status = match client.maintenance_client().status().await {
+        Err(error) if is_permission_denied(&error) => return alarms_only(client).await,
+        status => status?,
+    };
     let member_id = status.header().map(etcd_client::ResponseHeader::member_id);
     Ok(MemberStatus {
-        version: status.version().to_owned(),
-        leader: status.leader(),
-        is_leader: member_id == Some(status.leader()),
-        db_size_bytes: status.db_size(),
-        db_used_bytes: status.raft_used_db_size(),
-        errors: status.errors().to_owned(),
+        details: Some(MemberDetails {
+            version: status.version().to_owned(),
+            leader: status.leader(),
+            is_leader: member_id == Some(status.leader()),
+            db_size_bytes: status.db_size(),
+            db_used_bytes: status.raft_used_db_size(),
+        }),
+        errors: Some(status.errors().to_owned()),
         latency_ms: None,
+    })
+}
+
+/// Reads what a user without permission for the status may see.
+async fn alarms_only(client: Client) -> Result<MemberStatus, Error> {
+    let mut maintenance = client.maintenance_client();
+    let listed = maintenance.alarm(AlarmAction::Get, AlarmType::None, None);
+    let listed = match listed.await {
+        Err(error) if is_permission_denied(&error) => return Ok(MemberStatus::default()),
+        listed => listed?,
+    };
+    let alarms = listed.alarms().iter().map(|member| member.alarm());
+    Ok(MemberStatus {
+        errors: Some(alarms.map(|alarm| alarm.as_str_name().to_owned()).collect()),
+        ..MemberStatus::default()
     })
 }
 

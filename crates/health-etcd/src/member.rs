@@ -3,27 +3,38 @@
 use health_core::{Outcome, Status};
 
 /// What one run reads from a member.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct MemberStatus {
+    /// `None` if the user may not read the status.
+    pub(crate) details: Option<MemberDetails>,
+    /// Errors and alarms in etcd's words: `etcdserver: no leader`, `memberID:1 alarm:NOSPACE`, or only `NOSPACE`. `None`
+    /// if the user may read neither the status nor the alarms.
+    pub(crate) errors: Option<Vec<String>>,
+    /// How long a read through the quorum took; `None` if it was not tried.
+    pub(crate) latency_ms: Option<f64>,
+}
+
+/// What a member reports about itself.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct MemberDetails {
     pub(crate) version: String,
     /// 0 if the member knows no leader.
     pub(crate) leader: u64,
     pub(crate) is_leader: bool,
     pub(crate) db_size_bytes: i64,
     pub(crate) db_used_bytes: i64,
-    /// Errors and alarms in etcd's format: `etcdserver: no leader`, `memberID:1 alarm:NOSPACE`.
-    pub(crate) errors: Vec<String>,
-    /// How long a read through the quorum took; `None` if it was not tried.
-    pub(crate) latency_ms: Option<f64>,
 }
 
 impl MemberStatus {
+    /// Whether the member may have a leader. Without details, only the read shows that it has none.
     pub(crate) fn has_leader(&self) -> bool {
-        self.leader != 0 && !self.mentions("no leader")
+        let leader = self.details.as_ref().map(|details| details.leader);
+        leader != Some(0) && !self.mentions("no leader")
     }
 
     fn mentions(&self, words: &str) -> bool {
-        self.errors.iter().any(|error| error.contains(words))
+        let mut errors = self.errors.iter().flatten();
+        errors.any(|error| error.contains(words))
     }
 
     /// The most severe problem, and all details.
@@ -44,13 +55,17 @@ impl MemberStatus {
         } else {
             (Status::Healthy, "responds, and has a leader and a quorum")
         };
-        Outcome::new(status, format!("etcd {message}"))
-            .detail("version", self.version.as_str())
-            .detail("is_leader", self.is_leader)
-            .detail("db_size_bytes", self.db_size_bytes)
-            .detail("db_used_bytes", self.db_used_bytes)
-            .detail("alarms", alarms)
-            .detail_if_known("latency_ms", self.latency_ms)
+        let outcome = Outcome::new(status, format!("etcd {message}"))
+            .detail_if_known("alarms", self.errors.is_some().then_some(alarms))
+            .detail_if_known("latency_ms", self.latency_ms);
+        let Some(details) = &self.details else {
+            return outcome;
+        };
+        outcome
+            .detail("version", details.version.as_str())
+            .detail("is_leader", details.is_leader)
+            .detail("db_size_bytes", details.db_size_bytes)
+            .detail("db_used_bytes", details.db_used_bytes)
     }
 }
 
@@ -60,12 +75,14 @@ mod tests {
 
     fn member(leader: u64, errors: &[&str]) -> MemberStatus {
         MemberStatus {
-            version: "3.5.1".to_owned(),
-            leader,
-            is_leader: leader == 1,
-            db_size_bytes: 20,
-            db_used_bytes: 10,
-            errors: errors.iter().map(|&error| error.to_owned()).collect(),
+            details: Some(MemberDetails {
+                version: "3.5.1".to_owned(),
+                leader,
+                is_leader: leader == 1,
+                db_size_bytes: 20,
+                db_used_bytes: 10,
+            }),
+            errors: Some(errors.iter().map(|&error| error.to_owned()).collect()),
             latency_ms: (leader > 0).then_some(0.5),
         }
     }
@@ -94,6 +111,23 @@ mod tests {
             let outcome = member(leader, errors).outcome();
             assert_eq!(outcome.status(), status, "{leader} {errors:?}");
             assert!(outcome.message().contains(words), "{outcome:?}");
+        }
+    }
+
+    #[test]
+    fn without_the_status_only_what_was_read_is_shown() {
+        for (errors, status, details) in [
+            (None, Status::Healthy, 0),
+            (Some(vec![]), Status::Healthy, 1),
+            (Some(vec!["NOSPACE".to_owned()]), Status::Unhealthy, 1),
+        ] {
+            let member = MemberStatus {
+                errors,
+                ..MemberStatus::default()
+            };
+            let outcome = member.outcome();
+            assert_eq!(outcome.status(), status, "{member:?}");
+            assert_eq!(outcome.details().len(), details, "{member:?}");
         }
     }
 

@@ -1,11 +1,14 @@
-//! The store as a user who may do only what the documentation grants.
+//! The store and the check as a user who may do only what the documentation grants.
 
 use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions, Permission};
 use health_cluster::{Store, StoreError};
-use health_etcd::EtcdStore;
+use health_core::{CheckExt, CheckState};
+use health_etcd::{EtcdCheck, EtcdStore};
+use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::cluster;
+use health_testkit::harness::{Monitored, result};
 use health_testkit::server::Server;
 
 use crate::{client, endpoint, start, wait_for_leader};
@@ -77,4 +80,31 @@ async fn a_refusal_names_its_remedy() {
         assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
         assert!(error.to_string().contains(words), "{error}");
     }
+}
+
+/// Some releases of etcd deny the status to this user, but that of Debian 12 does not.
+#[tokio::test]
+async fn the_check_of_an_ordinary_user_passes_until_an_alarm_or_a_lost_quorum() {
+    let server = start_with_roles(&["--quota-backend-bytes", "100000"]).await;
+    let check = |login| EtcdCheck::connect(&format!("{login}@{}", endpoint(&server))).unwrap();
+    assert_failed_with(&*result(check("shop:wrong")).await, "authentication failed");
+    let check = Monitored::start(check("shop:secret").thresholds(1, 1));
+    check.run_until("a response", CheckState::is_healthy).await;
+
+    let options = ConnectOptions::new().with_user("root", "secret");
+    let root = Client::connect([endpoint(&server)], Some(options));
+    let mut root = root.await.unwrap();
+    while root.put("key", vec![0; 10_000], None).await.is_ok() {}
+    check
+        .run_until("the alarm", |state| failed_with(state, "NOSPACE"))
+        .await;
+
+    // The second member never starts.
+    root.member_add(["http://127.0.0.1:1"], None).await.unwrap();
+    check
+        .run_until("the lost quorum", |state| {
+            failed_with(state, "no leader") || failed_with(state, "in time")
+        })
+        .await;
+    check.stop().await;
 }
