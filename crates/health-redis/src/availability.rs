@@ -104,11 +104,12 @@ impl Availability {
         if !policy.starts_with("volatile") {
             return policy != "noeviction";
         }
-        // These policies evict only keys that expire: `db0:keys=7,expires=0,avg_ttl=0`.
+        // These policies evict only keys that expire: `db0:keys=7,expires=0,avg_ttl=0`. Redis 8 has other fields that
+        // begin with `db`, such as `db0_distrib_strings_sizes`.
         let databases = self.info.keys().filter(|name| name.starts_with("db"));
         databases
             .filter_map(|name| self.info.get::<String>(name))
-            .any(|keys| !keys.contains(",expires=0"))
+            .any(|keys| keys.contains(",expires=") && !keys.contains(",expires=0"))
     }
 }
 
@@ -159,6 +160,14 @@ mod tests {
             ("FULL:allkeys-lru", None),
             ("FULL:volatile-lru db0:keys=7,expires=0", degraded),
             ("FULL:volatile-lru db0:keys=7,expires=1,subexpiry=0", None),
+            (
+                "FULL:volatile-lru db0:keys=7,expires=0 db0_distrib_strings_sizes:2=7",
+                degraded,
+            ),
+            (
+                "FULL:volatile-lru db0:keys=7,expires=1 db0_distrib_strings_sizes:2=7",
+                None,
+            ),
         ] {
             let info = InfoDict::new(&fields.replace("FULL", FULL).replace(' ', "\r\n"));
             let availability = Availability {

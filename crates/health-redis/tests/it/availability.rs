@@ -70,6 +70,16 @@ async fn a_primary_that_refuses_writes_is_not_healthy() {
 }
 
 #[tokio::test]
+async fn a_full_server_is_healthy_only_if_it_can_evict() {
+    let server = start(&["--maxmemory-policy", "volatile-lru"]);
+    run(&server, "SETRANGE lasting 8000000 x").await;
+    run(&server, "CONFIG SET maxmemory 6mb").await;
+    becomes(connect(&server), Degraded, "cannot evict").await;
+    run(&server, "EXPIRE lasting 3600").await;
+    becomes(connect(&server), Healthy, "responds").await;
+}
+
+#[tokio::test]
 async fn a_server_that_cannot_save_is_unhealthy() {
     let server = start(&["--save", "3600", "1"]);
     becomes(connect(&server), Healthy, "responds").await;
