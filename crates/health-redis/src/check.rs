@@ -169,7 +169,12 @@ impl Check for RedisCheck {
             answered
                 .map_err(|_elapsed| ServerError::new(ErrorKind::TimedOut(self.source.stage())))?
         };
-        match self.pool.run(deadline, queries).await {
+        let result = self.pool.run(deadline, queries).await;
+        // A former primary may also respond with an error, such as `MASTERDOWN`, before it shows its role.
+        if self.role != state.replication.as_ref().map(Replication::role) {
+            self.source.close_dedicated();
+        }
+        match result {
             Ok(()) => self.outcome(&state),
             Err(error) => error.with_latency(state.latency_ms).outcome(NAME),
         }

@@ -32,6 +32,8 @@ const MAX_REDIRECTS: usize = 5;
 /// On a shared connection at most one command is in flight: while a command awaits its response, no other is sent. The
 /// timeouts of a shared connection apply as well; by default the crate `redis` waits 500 ms for a response.
 ///
+/// A dedicated connection to a server in another role than expected is closed, so that the next one follows a failover.
+///
 /// In a Redis cluster, only a dedicated connection follows redirections to other nodes. A connection or the service's
 /// pool reaches the keys of one node.
 ///
@@ -181,6 +183,13 @@ impl ConnectionSource {
         Ok((answer, latency_ms))
     }
 
+    /// Closes a dedicated connection, so that the next one follows a failover.
+    pub(crate) fn close_dedicated(&self) {
+        if let Source::Dedicated(dedicated) = &self.0 {
+            drop(dedicated.idle.take());
+        }
+    }
+
     /// Returns the service's pool, if this source is one.
     pub(crate) fn pool(&self) -> Option<Arc<dyn Pool>> {
         match &self.0 {
@@ -256,7 +265,8 @@ impl Dedicated {
             .map_err(server_error)
     }
 
-    /// Sends `command` on `connection`, and keeps the connection if there is a response.
+    /// Sends `command` on `connection`, and keeps the connection if there is a response. A connection that cannot write
+    /// is closed, because it may lead to a former primary.
     async fn send_on(
         &self,
         mut connection: Connection,
@@ -268,7 +278,9 @@ impl Dedicated {
             commands.req_packed_command(&redis::cmd("ASKING")).await?;
         }
         let response = timed(commands.req_packed_command(command)).await?;
-        self.idle_for(redirect).keep(connection);
+        if !matches!(&response.0, Value::ServerError(error) if error.code() == "READONLY") {
+            self.idle_for(redirect).keep(connection);
+        }
         Ok(response)
     }
 

@@ -25,11 +25,13 @@
 //! use an address for the primary that follows a failover.
 
 use std::collections::HashMap;
-use std::time::Duration;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
+use health_core::integration::lock;
 use health_lag::{
     Expected, FollowerReading, LagSource, Position, Readings, Sample, SourceError, query_leader,
 };
@@ -45,6 +47,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const ACKNOWLEDGEMENT_SECONDS: u64 = 2;
 /// An idle primary writes a `PING` to the stream at this interval, by default.
 const PING_SECONDS: u64 = 10;
+/// The shortest time between two new connections to a promoted replica.
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// How many replicas of a primary are read at most.
 const MAX_REPLICAS: usize = 10_000;
 
@@ -127,6 +131,8 @@ pub struct RedisReplica {
     name: String,
     replica: ConnectionSource,
     primary: Option<ConnectionSource>,
+    /// When a connection to the promoted replica was last closed.
+    closed_at: Mutex<Option<Instant>>,
 }
 
 impl RedisReplica {
@@ -137,6 +143,7 @@ impl RedisReplica {
             name: name.into(),
             replica: replica.into(),
             primary: None,
+            closed_at: Mutex::default(),
         }
     }
 
@@ -166,11 +173,24 @@ impl RedisReplica {
         primary.is_ok_and(|primary| primary.replication_id == own.replication_id)
     }
 
+    /// Closes the connection to a promoted replica, whose address may have moved. This state can last, and a source is
+    /// polled many times a second while callers wait, so the rate is limited.
+    fn close_promoted(&self) {
+        let now = server::now();
+        let mut closed_at = lock(&self.closed_at);
+        if closed_at.is_none_or(|last| now >= last + RECONNECT_INTERVAL) {
+            *closed_at = Some(now);
+            self.replica.close_dedicated();
+        }
+    }
+
     async fn query_primary(
         &self,
         primary: &ConnectionSource,
     ) -> Result<StreamPosition, SourceError> {
-        let position = async { primary_position(&query(primary).await?) };
+        let position = async {
+            primary_position(&query(primary).await?).inspect_err(|_| primary.close_dedicated())
+        };
         query_leader(&self.name, Box::pin(position)).await
     }
 }
@@ -182,7 +202,7 @@ impl LagSource for RedisPrimary {
     }
 
     async fn poll(&self) -> Result<Readings, SourceError> {
-        replicas(&query(&self.source).await?)
+        replicas(&query(&self.source).await?).inspect_err(|_| self.source.close_dedicated())
     }
 }
 
@@ -195,9 +215,10 @@ impl LagSource for RedisReplica {
     async fn poll(&self) -> Result<Readings, SourceError> {
         let info = query(&self.replica).await?;
         if self.is_promoted(&info).await {
+            self.close_promoted();
             return Ok(Readings::inactive());
         }
-        let replica = ReplicaState::read(&info)?;
+        let replica = ReplicaState::read(&info).inspect_err(|_| self.replica.close_dedicated())?;
         let primary = match &self.primary {
             Some(primary) => Some(self.query_primary(primary).await?),
             None => None,
@@ -224,7 +245,8 @@ impl LagSource for RedisReplica {
 ///
 /// # Errors
 ///
-/// Fails if the server is a replica, or if the query fails or takes more than a minute.
+/// Fails if the server is a replica, or if the query fails or takes more than a minute. The write has happened all the
+/// same, so read from the primary instead of failing the request.
 ///
 /// # Cancel safety
 ///
@@ -238,8 +260,10 @@ impl LagSource for RedisReplica {
 /// use health_redis::lag::write_position;
 ///
 /// redis::cmd("INCR").arg("visits").exec_async(&mut primary).await?;
-/// let position = write_position(primary.clone()).await?;
-/// replica.wait_for(position, Duration::from_secs(2)).await?;
+/// let can_read_from_replica = match write_position(primary.clone()).await {
+///     Ok(position) => replica.wait_for(position, Duration::from_secs(2)).await.is_ok(),
+///     Err(_) => false,
+/// };
 /// # Ok(()) }
 /// ```
 pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Position, SourceError> {

@@ -16,6 +16,7 @@ mod check;
 mod cluster;
 mod conformance;
 mod connection;
+mod failover;
 mod lag;
 mod tls;
 mod traffic;
