@@ -65,7 +65,7 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// call creates it, which needs `CREATE` on the schema.
 ///
 /// ```sql
-/// CREATE TABLE health_cluster (
+/// CREATE TABLE IF NOT EXISTS health_cluster (
 ///     cluster bytea,
 ///     key bytea,
 ///     version bigint NOT NULL,

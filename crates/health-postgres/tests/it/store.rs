@@ -176,6 +176,8 @@ async fn a_role_without_create_works_after_the_documented_migration() {
         assert_eq!(store.get(LEADER).await.unwrap().unwrap().value, large);
         store.delete(LEADER, &version).await.unwrap();
     }
+    // A member may have created the table before the migration runs.
+    run(&owner, create).await;
     run(&owner, "ALTER TABLE health_cluster DROP version").await;
     assert_refused(&address, "column \"version\" does not exist").await;
     postgres::end(server);
