@@ -1,8 +1,10 @@
 //! Queries through a pool. Compiled once for each version of `sqlx`.
 
 use std::io::ErrorKind::NotFound;
+use std::ops::ControlFlow;
 use std::pin::pin;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
@@ -12,7 +14,7 @@ use health_checks::server::{
 };
 use health_core::async_trait;
 use health_core::integration::lock;
-use tokio::time::timeout;
+use tokio::time::sleep;
 
 use super::raw_sql;
 use super::sqlx::error::DatabaseError;
@@ -36,6 +38,9 @@ pub struct SharedPool<DB: Database> {
     classify: Classify,
     /// The deadline of the last run that logged in outside of the pool. All queries of a run have the same deadline.
     diagnosed_run: Mutex<Option<Instant>>,
+    is_login_disabled: AtomicBool,
+    /// Whether the pool has provided a connection since a login was last refused.
+    has_delivered: AtomicBool,
 }
 
 impl<DB: Database> SharedPool<DB>
@@ -48,6 +53,8 @@ where
             pool,
             classify,
             diagnosed_run: Mutex::default(),
+            is_login_disabled: AtomicBool::new(false),
+            has_delivered: AtomicBool::new(false),
         }
     }
 
@@ -87,52 +94,66 @@ where
         with_connection(connection, close, query, keep).await
     }
 
-    /// Acquires a connection. A timeout at [`Stage::Pool`] means that the server responds.
+    /// Acquires a connection.
     ///
     /// While the server refuses connections, the pool retries until its `acquire_timeout`, and then reports only a
-    /// timeout. So if no connection is available after 100 ms, one login outside of the pool finds the reason. It does
-    /// not count as one of the pool's `max_connections`.
+    /// timeout. So if no connection is available after 100 ms, a login outside of the pool finds the reason.
     ///
-    /// The pool's open connections may still work if that login has its credentials rejected, or cannot reach the host,
-    /// as when DNS fails. So the wait continues, and an unreachable host is reported only if the pool does not deliver.
-    /// A pool that needs a new connection reports the same error by itself.
+    /// **As long as the pool delivers in time, a failed login decides nothing**, because the pool's open connections may
+    /// outlive whatever stops a new one. The login only explains a timeout, or shortens the wait in an outage.
     async fn acquire(&self, deadline: Instant) -> Result<PoolConnection<DB>, ServerError> {
-        let mut acquire = pin!(self.wait_for_connection());
-        if *lock(&self.diagnosed_run) == Some(deadline) {
-            return within(deadline, Stage::Pool, acquire).await?;
+        let connection = async { within(deadline, Stage::Pool, self.wait_for_connection()).await? };
+        if !self.needs_login(deadline) {
+            return connection.await;
         }
-        let mut login = pin!(self.log_in(deadline));
-        let result = match timeout(DIAGNOSE_AFTER, &mut acquire).await {
-            Ok(result) => result,
-            Err(_elapsed) => match select(&mut acquire, &mut login).await {
-                Either::Left((result, _)) => result,
-                Either::Right((Err(error), _)) if *error.kind() != ErrorKind::Unreachable => {
-                    return Err(error);
-                }
-                Either::Right((logged_in, _)) => {
-                    let result = within(deadline, Stage::Pool, acquire).await;
-                    return match result.unwrap_or_else(Err) {
-                        Err(error) if is_pool_timeout(&error) => Err(quote(error, logged_in?)),
-                        result => result,
-                    };
-                }
-            },
+        let login = async {
+            sleep(DIAGNOSE_AFTER).await;
+            self.log_in(deadline).await
         };
-        match result {
-            // A server that hangs also makes the pool time out.
-            Err(error) if is_pool_timeout(&error) => Err(quote(error, login.await?)),
-            result => result,
+        match select(pin!(connection), pin!(login)).await {
+            Either::Left((Err(error), login)) if is_pool_timeout(&error) => {
+                Err(explain(error, login.await))
+            }
+            Either::Left((connection, _)) => connection,
+            Either::Right((Err(error), _)) if self.record_failed_login(&error).is_break() => {
+                Err(error)
+            }
+            Either::Right((login, connection)) => {
+                connection.await.map_err(|error| explain(error, login))
+            }
         }
     }
 
     async fn wait_for_connection(&self) -> Result<PoolConnection<DB>, ServerError> {
         let connection = self.pool.acquire().await;
-        connection.map_err(|error| server_error(error, self.classify))
+        let connection = connection.map_err(|error| server_error(error, self.classify))?;
+        self.has_delivered.store(true, Ordering::Relaxed);
+        Ok(connection)
     }
 
-    /// Logs in outside of the pool, sends a query, and disconnects. Succeeds if the server responds, and returns its
-    /// rejection of the credentials, if any.
-    async fn log_in(&self, deadline: Instant) -> Result<Option<ServerError>, ServerError> {
+    /// Whether a query of the run with this `deadline` should look for the reason of a wait.
+    fn needs_login(&self, deadline: Instant) -> bool {
+        !self.is_login_disabled.load(Ordering::Relaxed)
+            && *lock(&self.diagnosed_run) != Some(deadline)
+    }
+
+    /// Decides whether the wait for the pool continues after a login has failed with `error`.
+    ///
+    /// A pool that needs a new connection hides a refusal, and reports any other error by itself. So only a refusal ends
+    /// the wait, and only if the pool has not delivered since the previous one. An outage thus costs one full wait.
+    fn record_failed_login(&self, error: &ServerError) -> ControlFlow<()> {
+        use ErrorKind::{NotReady, Refused, TooManyConnections};
+        let is_refusal = matches!(error.kind(), NotReady | Refused | TooManyConnections);
+        if is_refusal && !self.has_delivered.swap(false, Ordering::Relaxed) {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    }
+
+    /// Logs in outside of the pool, sends a query, and disconnects. The connection does not count as one of the pool's
+    /// `max_connections`.
+    async fn log_in(&self, deadline: Instant) -> Result<(), ServerError> {
         let options = self.pool.connect_options();
         let login = async move {
             let mut connection = options.connect().await?;
@@ -141,14 +162,12 @@ where
         };
         let classify = self.classify;
         let login = login.map(move |result| result.map_err(|error| server_error(error, classify)));
-        let rejection = match finish_login(deadline, Box::pin(login)).await {
-            Ok(()) => None,
-            Err(error) if *error.kind() == ErrorKind::Credentials => Some(error),
-            // The run stays undiagnosed, or its next query would report an unreachable host as a busy pool.
-            Err(error) => return Err(error),
-        };
-        *lock(&self.diagnosed_run) = Some(deadline);
-        Ok(rejection)
+        let result = finish_login(deadline, Box::pin(login)).await;
+        // After any other error the run's next query logs in again, or it would report an outage as a busy pool.
+        if result.as_ref().err().is_none_or(rejects_credentials) {
+            *lock(&self.diagnosed_run) = Some(deadline);
+        }
+        result
     }
 }
 
@@ -172,17 +191,28 @@ where
     fn login(&self) -> Option<Login> {
         None
     }
+
+    fn disable_login(&self) {
+        self.is_login_disabled.store(true, Ordering::Relaxed);
+    }
 }
 
 fn is_pool_timeout(error: &ServerError) -> bool {
     *error.kind() == ErrorKind::TimedOut(Stage::Pool)
 }
 
-/// Adds the server's rejection of a login to a `timeout` of the pool, because the next restart would fail with it.
-fn quote(timeout: ServerError, rejection: Option<ServerError>) -> ServerError {
-    match rejection {
-        Some(rejection) => timeout.quoting(rejection),
-        None => timeout,
+fn rejects_credentials(error: &ServerError) -> bool {
+    *error.kind() == ErrorKind::Credentials
+}
+
+/// Explains a timeout of the pool by the result of a `login`. It stays a timeout only if the server has responded.
+fn explain(error: ServerError, login: Result<(), ServerError>) -> ServerError {
+    match login {
+        _ if !is_pool_timeout(&error) => error,
+        Ok(()) => error,
+        // The open connections still work, but the next restart would fail with this rejection.
+        Err(rejection) if rejects_credentials(&rejection) => error.quoting(rejection),
+        Err(outage) => outage,
     }
 }
 

@@ -32,6 +32,10 @@ pub trait Pool: Send + Sync + 'static {
     /// reporting it, so an empty pool and a lag source need a login too, to report the reason at once. This login runs
     /// only for a check on a pool that has connections. If you change how its result is judged, change both.
     fn login(&self) -> Option<Login>;
+
+    /// Makes queries only wait for the pool, if they would otherwise log in outside of it. Use it for a query that is
+    /// part of a request, because each request of a busy service would open a connection.
+    fn disable_login(&self) {}
 }
 
 /// Why the queries of a run have failed.

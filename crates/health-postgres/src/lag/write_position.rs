@@ -24,7 +24,11 @@ const SQL: &str = concat!(
 ///
 /// # Errors
 ///
-/// Fails if the server is a standby, or if the query fails or takes more than a minute.
+/// Fails if the server is a standby, or if the query fails or takes more than a minute. The write has been committed
+/// all the same, so read from the primary instead of failing the request.
+///
+/// The call waits for a pool like the service's own queries. On a pool of sqlx, a dead server therefore looks like a
+/// full pool, and the call fails only after the pool's `acquire_timeout`.
 ///
 /// # Cancel safety
 ///
@@ -39,12 +43,18 @@ const SQL: &str = concat!(
 /// use health_postgres::lag::write_position;
 ///
 /// sqlx::query("INSERT INTO orders DEFAULT VALUES").execute(&primary).await?;
-/// let position = write_position(primary.clone()).await?;
-/// standby.wait_for(position, Duration::from_secs(1)).await?;
+/// let can_read_from_standby = match write_position(primary.clone()).await {
+///     Ok(position) => standby.wait_for(position, Duration::from_secs(1)).await.is_ok(),
+///     Err(_) => false,
+/// };
 /// # Ok(()) }
 /// ```
 pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Position, SourceError> {
-    let rows = query(&primary.into(), SQL, Target::Primary).await?;
+    let primary = primary.into();
+    if let Some(pool) = primary.pool() {
+        pool.disable_login();
+    }
+    let rows = query(&primary, SQL, Target::Primary).await?;
     let [inserted, primary] = rows.as_slice() else {
         return Err(unexpected_answer());
     };

@@ -181,7 +181,7 @@ async fn a_busy_pool_that_delivers_needs_no_dns() {
         .await;
     check.stop().await;
 
-    // A closed port and an empty pool are named without a wait.
+    // At the start, a closed port and an empty pool are named without a wait.
     pool.set_connect_options(working.port(free_port()));
     assert_failed_with(
         &*run_without_deadline().await,

@@ -18,6 +18,7 @@ mod connection;
 mod failover;
 mod lag;
 mod locks;
+mod logins;
 mod situations;
 mod slots;
 mod store;
