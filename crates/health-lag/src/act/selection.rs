@@ -21,7 +21,9 @@ impl LagMonitor {
     ///
     /// # Errors
     ///
-    /// Fails if the source of a follower can never prove its lag, for example because it does not know the primary.
+    /// Fails while the source of a follower cannot prove its lag. That is permanent if the source does not know the
+    /// primary, but it can also happen during a switchover of MySQL. So read from the leader instead of failing the
+    /// request.
     ///
     /// # Examples
     ///
@@ -94,7 +96,7 @@ impl Selection {
     ///
     /// # Errors
     ///
-    /// Fails if the source of a selected follower can never prove its lag.
+    /// Fails while the source of a selected follower cannot prove its lag.
     pub fn followers_within(&self, limit: Duration) -> Result<Vec<Follower>, UnprovableLag> {
         self.request_poll(limit / 4);
         let mut within = Vec::new();

@@ -102,7 +102,7 @@ impl Throttle {
     ///
     /// - [`WaitError::Timeout`] with the reason, after the [`timeout`](Self::timeout).
     /// - [`WaitError::Source`] at once, if a source has a permanent error such as a wrong password.
-    /// - [`WaitError::Unprovable`] if the source of a follower can never prove its lag.
+    /// - [`WaitError::Unprovable`] if the source of a follower cannot prove its lag.
     /// - [`WaitError::Shutdown`] once the node's shutdown has begun.
     ///
     /// # Cancel safety

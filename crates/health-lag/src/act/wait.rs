@@ -43,7 +43,7 @@ pub enum WaitError {
     /// A source reports this [permanent](crate::SourceError::permanent) error.
     #[error("{0}")]
     Source(String),
-    /// The source of a follower can never prove its lag.
+    /// The source of a follower cannot prove its lag.
     #[error(transparent)]
     Unprovable(#[from] UnprovableLag),
     /// The follower of this name is no longer registered.
