@@ -9,7 +9,9 @@
 //! # }
 //! ```
 //!
-//! The `cluster` feature adds `SqliteStore`, through which processes on one machine can elect a leader.
+//! The `cluster` feature adds `SqliteStore`, through which processes on one machine can elect a leader. The store
+//! needs a separate file, not the service's database.
+//!
 //! `bundled` compiles SQLite into the program. Without it, the service's features of sqlx select the library, or else
 //! the system's is linked. The store needs SQLite 3.35.
 //!

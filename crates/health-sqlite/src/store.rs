@@ -41,6 +41,8 @@ const DELETE: &str = "DELETE FROM health_cluster \
 
 /// A cluster store that keeps its records in a SQLite file. Use it to elect a leader among processes on one machine.
 ///
+/// - **The store needs a separate file**, not the service's database. It writes every few seconds, and each write fails
+///   the service's open transactions that have read and then want to write.
 /// - The store has two dedicated connections, with one thread each. It creates its table `health_cluster`
 ///   whenever that is missing.
 /// - The file must be on a **local disk**. SQLite [cannot coordinate processes] on a network file system,
