@@ -1,13 +1,14 @@
 //! Starts a real server as a child process on a free port; kills, suspends and restarts it.
 
 use std::fs::File;
-use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, TcpStream, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Mutex;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use tokio::net::TcpSocket;
 
 pub use crate::assertions::PASSWORD;
 use crate::harness::{START_LIMIT, until, until_within};
@@ -232,10 +233,19 @@ pub fn free_port() -> u16 {
     loop {
         let port = fastrand::u16(10_000..30_000);
         if let Ok(reservation) = UdpSocket::bind((RESERVED, port))
-            && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
+            && can_bind(port)
         {
             RESERVATIONS.lock().unwrap().push(reservation);
             return port;
         }
     }
+}
+
+/// Whether a server could bind `port`. The socket must not listen: a child that another thread starts meanwhile would
+/// inherit it for a moment, and accept a connection that is meant for the server.
+fn can_bind(port: u16) -> bool {
+    let socket = TcpSocket::new_v4().unwrap();
+    // With this option on both sockets, such a child does not keep the server from binding either.
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind((Ipv4Addr::LOCALHOST, port).into()).is_ok()
 }

@@ -169,7 +169,8 @@ fn a_thousand_bad_connections_are_all_gone_after_their_limit() {
     until("all connections to close", || {
         server.handle.shared.open_connections() == 0
     });
-    drop(clients);
+    // Closing the clients first could delay this request beyond the short header timeout.
     server.assert_serves();
+    drop(clients);
     server.close();
 }
