@@ -1,7 +1,6 @@
 //! Queries through a pool. Compiled once for each version of `sqlx`.
 
 use std::io::ErrorKind::NotFound;
-use std::ops::ControlFlow;
 use std::pin::pin;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -115,7 +114,8 @@ where
                 Err(explain(error, login.await))
             }
             Either::Left((connection, _)) => connection,
-            Either::Right((Err(error), _)) if self.record_failed_login(&error).is_break() => {
+            // The pool would hide this outage, so only the first query waits for it.
+            Either::Right((Err(error), _)) if is_refusal(&error) && !self.take_has_delivered() => {
                 Err(error)
             }
             Either::Right((login, connection)) => {
@@ -137,18 +137,10 @@ where
             && *lock(&self.diagnosed_run) != Some(deadline)
     }
 
-    /// Decides whether the wait for the pool continues after a login has failed with `error`.
-    ///
-    /// A pool that needs a new connection hides a refusal, and reports any other error by itself. So only a refusal ends
-    /// the wait, and only if the pool has not delivered since the previous one. An outage thus costs one full wait.
-    fn record_failed_login(&self, error: &ServerError) -> ControlFlow<()> {
-        use ErrorKind::{NotReady, Refused, TooManyConnections};
-        let is_refusal = matches!(error.kind(), NotReady | Refused | TooManyConnections);
-        if is_refusal && !self.has_delivered.swap(false, Ordering::Relaxed) {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
+    /// Returns whether the pool has delivered since the last call. After one wait in vain, later ones therefore end at
+    /// the refusal, until the pool delivers before it.
+    fn take_has_delivered(&self) -> bool {
+        self.has_delivered.swap(false, Ordering::Relaxed)
     }
 
     /// Logs in outside of the pool, sends a query, and disconnects. The connection does not count as one of the pool's
@@ -199,6 +191,12 @@ where
 
 fn is_pool_timeout(error: &ServerError) -> bool {
     *error.kind() == ErrorKind::TimedOut(Stage::Pool)
+}
+
+/// Whether a pool that needs a new connection retries after this error. It reports all others by itself.
+fn is_refusal(error: &ServerError) -> bool {
+    use ErrorKind::{NotReady, Refused, TooManyConnections};
+    matches!(error.kind(), NotReady | Refused | TooManyConnections)
 }
 
 fn rejects_credentials(error: &ServerError) -> bool {
