@@ -2,7 +2,7 @@
 //!
 //! The replicas, or *members*, coordinate through a *store*: a database that the service already has, or Kubernetes
 //! Leases. So there is no extra server to operate. The stores are in `health-postgres`, `health-etcd`, `health-sqlite`
-//! and `health-kubernetes`. That of SQLite needs a separate file.
+//! and `health-kubernetes`. The SQLite store needs a separate file.
 //!
 //! - [`Cluster::spawn_job`] runs a [`Job`], such as a daily import, on one member. If that member crashes, another takes
 //!   over when its lease expires, after about 15 s. If it shuts down, another takes over within 500 ms of the job's

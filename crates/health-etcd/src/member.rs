@@ -26,7 +26,7 @@ pub(crate) struct MemberDetails {
 }
 
 impl MemberStatus {
-    /// Whether the member may have a leader. Without details, only the read shows that it has none.
+    /// Whether the member may have a leader. Without details, only a request that needs the quorum shows that it has none.
     pub(crate) fn has_leader(&self) -> bool {
         let leader = self.details.as_ref().map(|details| details.leader);
         leader != Some(0) && !self.mentions("no leader")

@@ -22,7 +22,8 @@
 //! Positions are offsets of the replication stream, in bytes. The epoch is the replication id.
 //!
 //! A replica counts as promoted, and is no longer monitored, only while the source's primary is that very server. So
-//! use an address for the primary that follows a failover.
+//! use an address for the primary that follows a failover. Meanwhile a dedicated connection to the promoted replica is
+//! replaced at most once a second, in case its address moves too.
 
 use std::collections::HashMap;
 use std::sync::Mutex;

@@ -210,7 +210,7 @@ async fn a_kept_sender_loses_no_job_and_is_named_in_the_report() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hang_between_two_waits_gives_exit_code_70() {
+async fn a_hang_after_a_long_wait_gives_exit_code_70() {
     let shutdown = running().1.install().unwrap();
     let work = |mut worker: Worker| async move {
         worker.wait(sleep(secs(100))).await;
