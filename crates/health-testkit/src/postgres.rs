@@ -1,4 +1,4 @@
-//! Starts PostgreSQL servers and standbys of them.
+//! Starts PostgreSQL servers and standbys of them: Debian's, unless `HEALTH_POSTGRES` is the path of another `postgres`.
 //!
 //! PostgreSQL refuses to run as root. Root runs it as the user `postgres` or `nobody`.
 
@@ -142,17 +142,24 @@ fn serve(data: &Path, port: u16) -> Command {
 }
 
 /// Debian does not have the programs of the server in `PATH`.
-fn program(name: &str) -> Command {
+fn debian_program(name: &str) -> PathBuf {
     let mut versions: Vec<PathBuf> = std::fs::read_dir("/usr/lib/postgresql")
         .map(|entries| entries.map(|entry| entry.unwrap().path()).collect())
         .unwrap_or_default();
     versions.sort();
-    let path = versions
+    versions
         .iter()
         .rev()
         .map(|version| version.join("bin").join(name))
         .find(|path| path.exists())
-        .unwrap_or_else(|| name.into());
+        .unwrap_or_else(|| name.into())
+}
+
+fn program(name: &str) -> Command {
+    let path = match std::env::var_os("HEALTH_POSTGRES") {
+        Some(server) => Path::new(&server).with_file_name(name),
+        None => debian_program(name),
+    };
     let mut command = Command::new(path);
     if let Some((uid, gid)) = server_user() {
         command.uid(uid).gid(gid);

@@ -4,14 +4,14 @@ use health_core::{CheckExt, CheckState};
 use health_mysql::MysqlCheck;
 use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::Monitored;
-use health_testkit::mysql::{admin, start, start_replica, start_with};
+use health_testkit::mysql::{self, admin, start, start_replica, start_with};
 use health_testkit::server::free_port;
 use mysql_async::prelude::Queryable;
 
 use crate::check::connect;
 
 #[tokio::test]
-async fn a_galera_node_that_refuses_queries_is_unhealthy() {
+async fn on_mariadb_a_galera_node_that_refuses_queries_is_unhealthy() {
     let listen = format!(
         "--wsrep-provider-options=gcache.size=1M;pc.wait_prim=false;pc.announce_timeout=PT0.1S;\
          gmcast.listen_addr=tcp://127.0.0.1:{}",
@@ -66,12 +66,10 @@ async fn a_primary_that_waits_for_a_semi_synchronous_replica_takes_no_writes() {
     let mut on_primary = admin(primary.port).await;
     let monitored = Monitored::start(connect(primary.port).expect_writable().thresholds(1, 1));
     monitored.run_until("writes", CheckState::is_healthy).await;
-    let enable = "SET GLOBAL rpl_semi_sync_master_timeout = 3600000, GLOBAL rpl_semi_sync_master_enabled = ON";
-    on_primary.query_drop(enable).await.unwrap();
+    mysql::enable_semi_sync_on_primary(&mut on_primary).await;
     assert_failed_with(&*monitored.run_now().await, "semi-synchronous");
 
-    let enable = "STOP SLAVE; SET GLOBAL rpl_semi_sync_slave_enabled = ON; START SLAVE";
-    admin(replica.port).await.query_drop(enable).await.unwrap();
+    mysql::enable_semi_sync_on_replica(&mut admin(replica.port).await).await;
     monitored
         .run_until("the replica", CheckState::is_healthy)
         .await;

@@ -104,7 +104,8 @@ async fn refused_logins(server: &Server) {
         ),
         (
             format!("mysql://unknown:{PASSWORD}@127.0.0.1:{port}/service"),
-            "rejected the login",
+            // MySQL asks an unknown user for a random authentication plugin, which the client may lack.
+            mysql::mariadb_or_mysql("rejected the login", "mysql"),
         ),
         (
             format!("mysql://app:{PASSWORD}@127.0.0.1:{port}/elsewhere"),
@@ -221,7 +222,7 @@ async fn roles(primary: &Server) {
         }
     }
     let state = result(connect(replica.port).expect_role(DatabaseRole::Replica)).await;
-    assert_failed_with(&state, "SLAVE MONITOR");
+    assert_failed_with(&state, mysql::monitor_privilege());
 
     // The replica stops, and then it is not a replica any more.
     let mut admin = mysql::admin(replica.port).await;
@@ -230,9 +231,9 @@ async fn roles(primary: &Server) {
     let state = monitored.run_now().await;
     assert!(state.is_healthy(), "{state:?}");
     for (sql, words) in [
-        ("STOP SLAVE", "replication has stopped"),
+        ("STOP REPLICA", "replication has stopped"),
         (
-            "RESET SLAVE ALL",
+            "RESET REPLICA ALL",
             "is a primary where a replica is expected",
         ),
     ] {

@@ -4,7 +4,9 @@ use health_lag::LagSource;
 use health_mysql::ConnectionSource;
 use health_mysql::lag::{MysqlHeartbeat, MysqlReplica};
 use health_testkit::lag::{HANGS, Pager, Polled, Routed};
-use health_testkit::mysql::{address, admin, end, start, start_replica};
+use health_testkit::mysql::{
+    self, address, admin, end, mariadb_or_mysql, monitor_privilege, start, start_replica,
+};
 use health_testkit::server::{PASSWORD, Server};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -66,7 +68,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
         .await;
 
     // Broken with everything applied: the replica would miss the next write.
-    run(&mut on_replica, "STOP SLAVE SQL_THREAD").await;
+    run(&mut on_replica, "STOP REPLICA SQL_THREAD").await;
     for source in all {
         assert!(source.remarked("its SQL thread is stopped").await.stopped);
     }
@@ -81,22 +83,23 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
             .await;
     }
     let reading = gtid.reading().await.unwrap();
-    assert_eq!(reading.sample.unwrap().behind(), 50);
+    // MySQL also logs a `CREATE TABLE IF NOT EXISTS` that does nothing.
+    assert_eq!(reading.sample.unwrap().behind(), mariadb_or_mysql(50, 51));
     assert!(reading.remark.unwrap().contains("SQL thread"));
     assert_eq!(reading.details["applies"], false);
     assert!(!reading.details.contains_key("seconds_behind"));
-    run(&mut on_replica, "START SLAVE SQL_THREAD").await;
+    run(&mut on_replica, "START REPLICA SQL_THREAD").await;
     for source in all {
         source.caught_up().await;
     }
 
     // Only the primary knows what the replica has not received.
-    run(&mut on_replica, "STOP SLAVE IO_THREAD").await;
+    run(&mut on_replica, "STOP REPLICA IO_THREAD").await;
     load(&mut on_primary, 10).await;
     gtid.sample("the load", |sample| sample.behind() >= 10)
         .await;
     assert!(alone.remarked("its IO thread is stopped").await.stopped);
-    run(&mut on_replica, "START SLAVE IO_THREAD").await;
+    run(&mut on_replica, "START REPLICA IO_THREAD").await;
 
     replica.suspend();
     gtid.unknown(HANGS).await;
@@ -105,7 +108,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     replica.kill();
     gtid.unknown("is not accepting connections").await;
     replica.restart();
-    // MariaDB starts replication by itself.
+    // The server starts replication by itself.
     for source in all {
         source.caught_up().await;
     }
@@ -124,12 +127,12 @@ async fn a_server_that_does_not_replicate_this_primary_is_an_error() {
         (alone(&replica).channel("other"), "no channel of this name"),
         (
             MysqlReplica::new("r", user(&replica, "app")),
-            "SLAVE MONITOR",
+            monitor_privilege(),
         ),
     ] {
         let error = source.poll().await.unwrap_err();
         assert!(error.message().contains(words), "{error}");
-        let is_permanent = words.contains("channel") || words.contains("MONITOR");
+        let is_permanent = words.contains("channel") || words == monitor_privilege();
         assert_eq!(error.is_permanent(), is_permanent, "{error}");
         assert!(!format!("{error} {error:?}").contains(PASSWORD));
     }
@@ -137,13 +140,7 @@ async fn a_server_that_does_not_replicate_this_primary_is_an_error() {
 
     // Without GTID and primary, only the server's own value is known.
     let mut on_replica = admin(replica.port).await;
-    for sql in [
-        "STOP SLAVE",
-        "CHANGE MASTER TO MASTER_USE_GTID=no",
-        "START SLAVE",
-    ] {
-        run(&mut on_replica, sql).await;
-    }
+    mysql::replicate_without_gtids(&mut on_replica).await;
     let without_primary = by_gtid_alone(&replica);
     let sample = without_primary.caught_up().await;
     assert!(sample.unproven && !sample.waitable && sample.reported_lag.is_some());
@@ -167,7 +164,7 @@ async fn a_failover_begins_another_epoch() {
     let alone = by_gtid_alone(&second);
     assert!(alone.remarked("its IO thread is stopped").await.stopped);
     let mut on_second = admin(second.port).await;
-    for sql in ["STOP SLAVE", "RESET SLAVE ALL"] {
+    for sql in ["STOP REPLICA", "RESET REPLICA ALL"] {
         run(&mut on_second, sql).await;
     }
     load(&mut on_second, 10).await;
@@ -185,15 +182,7 @@ async fn a_failover_begins_another_epoch() {
     // Neither follows the other now.
     old.unknown("is not a replica").await;
 
-    let mut on_first = admin(first.port).await;
-    let follow = format!(
-        "CHANGE MASTER TO master_host='127.0.0.1', master_port={}, master_user='watcher', \
-         master_password='{PASSWORD}', master_use_gtid=slave_pos, master_demote_to_slave=1",
-        second.port
-    );
-    for sql in [&follow, "START SLAVE"] {
-        run(&mut on_first, sql).await;
-    }
+    mysql::demote(&first, &second).await;
     assert_eq!(by_gtid(&first, &second).caught_up().await.epoch, 2);
     end(first);
     end(second);
@@ -248,14 +237,14 @@ async fn a_heartbeat_that_the_source_writes() {
     writer.caught_up().await;
     reader.caught_up().await;
 
-    run(&mut on_replica, "STOP SLAVE SQL_THREAD").await;
+    run(&mut on_replica, "STOP REPLICA SQL_THREAD").await;
     writer
         .sample("a replica that stands still", |sample| {
             sample.behind() > 500_000
         })
         .await;
     assert!(writer.remarked("SQL thread").await.stopped);
-    run(&mut on_replica, "START SLAVE SQL_THREAD").await;
+    run(&mut on_replica, "START REPLICA SQL_THREAD").await;
     writer.caught_up().await;
 
     // The heartbeat proceeds even if the clock went back, in every format of the log.
@@ -324,13 +313,13 @@ async fn a_short_stop_does_not_ring_and_a_message_names_the_server_that_is_down(
     load(&mut admin(primary.port).await, 1).await;
     let mut pager = Pager::start(MysqlReplica::new("r", root(&replica)).primary(root(&primary)));
     pager.check_says("healthy").await;
-    run(&mut on_replica, "STOP SLAVE").await;
+    run(&mut on_replica, "STOP REPLICA").await;
     pager.check_says("degraded: r: stopped").await;
-    run(&mut on_replica, "START SLAVE").await;
+    run(&mut on_replica, "START REPLICA").await;
     pager.check_says("healthy").await;
     pager.assert_quiet();
 
-    run(&mut on_replica, "STOP SLAVE").await;
+    run(&mut on_replica, "STOP REPLICA").await;
     pager.receives(&["r stalled firing"]).await;
     pager.check_says("unhealthy: r: stopped").await;
 

@@ -3,7 +3,7 @@
 use health_lag::LagSource;
 use health_mysql::ConnectionSource;
 use health_mysql::lag::MysqlHeartbeat;
-use health_testkit::mysql::{admin, end, start, start_replica};
+use health_testkit::mysql::{admin, end, mariadb_or_mysql, start, start_replica};
 use mysql_async::Pool;
 use mysql_async::prelude::Queryable;
 
@@ -47,16 +47,21 @@ async fn a_locked_heartbeat_times_out_on_the_server_and_leaves_no_setting() {
         let heartbeat = MysqlHeartbeat::new("r", replica, source, "service.heartbeat")
             .unwrap()
             .enable_writes();
-        for lock in [
-            "LOCK TABLES service.heartbeat WRITE",
-            "FLUSH TABLES WITH READ LOCK",
-            "BEGIN; SELECT * FROM service.heartbeat FOR UPDATE",
+        // MySQL limits a read by its execution time.
+        let blocked_read = mariadb_or_mysql("for a lock", "execution time exceeded");
+        for (lock, words) in [
+            ("LOCK TABLES service.heartbeat WRITE", blocked_read),
+            ("FLUSH TABLES WITH READ LOCK", "for a lock"),
+            (
+                "BEGIN; SELECT * FROM service.heartbeat FOR UPDATE",
+                "for a lock",
+            ),
         ] {
             heartbeat.poll().await.unwrap();
             assert_defaults().await;
             operator.query_drop(lock).await.unwrap();
             let error = heartbeat.poll().await.unwrap_err();
-            assert!(error.message().contains("for a lock"), "{lock}: {error}");
+            assert!(error.message().contains(words), "{lock}: {error}");
             assert_defaults().await;
             operator
                 .query_drop("ROLLBACK; UNLOCK TABLES")

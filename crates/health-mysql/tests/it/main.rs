@@ -1,4 +1,4 @@
-//! Tests against real servers of MariaDB. Debian has no server of MySQL.
+//! Tests against real servers of MariaDB. `cargo xtask servers` runs them on MySQL, except those named `on_mariadb_*`.
 #![allow(
     clippy::panic,
     clippy::unwrap_used,

@@ -43,14 +43,8 @@ fn port_checks_do_not_lock_the_host_out() {
 }
 
 async fn probe() {
-    let server = mysql::start_with(
-        1,
-        &[
-            "--bind-address=0.0.0.0",
-            "--skip-name-resolve=0",
-            "--max-connect-errors=30",
-        ],
-    );
+    let server =
+        mysql::start_with_name_resolution(&["--bind-address=0.0.0.0", "--max-connect-errors=30"]);
     let mut admin = mysql::admin(server.port).await;
     admin.query_drop("CREATE USER app@'%'").await.unwrap();
     let endpoint = format!("{HOST}:{}", server.port);

@@ -20,9 +20,9 @@ async fn a_server_that_refuses_plain_text() {
     let (port, directory) = (server.port, server.directory().display());
     let mut admin = mysql::admin(port).await;
     for (user, required) in [("app", "SSL"), ("holder", "X509"), ("any", "NONE")] {
-        let grant = format!(
-            "GRANT SLAVE MONITOR ON *.* TO `{user}` IDENTIFIED BY '{PASSWORD}' REQUIRE {required}"
-        );
+        let create = format!("CREATE USER `{user}` IDENTIFIED BY '{PASSWORD}' REQUIRE {required}");
+        run(&mut admin, &create).await;
+        let grant = format!("GRANT {} ON *.* TO `{user}`", mysql::monitor_privilege());
         run(&mut admin, &grant).await;
     }
     admin.disconnect().await.unwrap();
@@ -112,7 +112,8 @@ async fn a_server_that_refuses_plain_text() {
 
 #[tokio::test]
 async fn a_server_without_tls() {
-    let server = mysql::start().await;
+    let server = mysql::start_without_tls();
+    mysql::create_users(server.port).await;
     let url = format!("{}?ssl-mode=REQUIRED", mysql::address("app", server.port));
     let state = result(MysqlCheck::connect(&url).unwrap()).await;
     assert_failed_with(&state, "the server does not support TLS");

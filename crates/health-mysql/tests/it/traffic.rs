@@ -29,12 +29,8 @@ impl PoolUnderTest for MysqlAsync {
 
     async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
         let mut admin = admin(port).await;
-        // MariaDB refuses every login at this limit.
-        let refuse = "ALTER USER app@'%' WITH MAX_USER_CONNECTIONS -1; KILL USER app";
-        admin.query_drop(refuse).await.unwrap();
-        admin.ping().await.unwrap();
-        let accept = "ALTER USER app@'%' WITH MAX_USER_CONNECTIONS 0";
-        async move { admin.query_drop(accept).await.unwrap() }
+        mysql::start_lockout(&mut admin).await;
+        async move { mysql::end_lockout(&mut admin).await }
     }
 
     fn new(port: u16) -> Self {

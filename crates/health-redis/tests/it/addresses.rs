@@ -13,7 +13,7 @@ fn a_silent_address_is_skipped() {
     alone_with_mounts("addresses::a_silent_address_is_skipped", || {
         let is_ready = |port| TcpStream::connect(("127.0.0.3", port)).is_ok();
         let server = Server::start_until(is_ready, |directory, port| {
-            let mut command = Command::new("redis-server");
+            let mut command = Command::new(crate::program());
             command.args(["--bind", "127.0.0.3", "--port", &port.to_string()]);
             command.current_dir(directory);
             command

@@ -85,12 +85,8 @@ async fn a_server_that_cannot_save_is_unhealthy() {
     becomes(connect(&server), Healthy, "responds").await;
     std::fs::create_dir(server.directory().join("dump.rdb")).unwrap();
     run(&server, "BGSAVE").await;
-    becomes(
-        connect(&server),
-        Unhealthy,
-        "MISCONF: Redis is configured to save",
-    )
-    .await;
+    let words = format!("MISCONF: {} is configured to save", crate::product());
+    becomes(connect(&server), Unhealthy, &words).await;
 }
 
 #[tokio::test]

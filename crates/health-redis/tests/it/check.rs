@@ -99,7 +99,7 @@ async fn a_server_that_loads_its_data_is_unhealthy_until_it_has() {
     let state = monitored
         .run_until("the loading", |state| state.message().contains("loading"))
         .await;
-    assert_unhealthy(&state, "LOADING: Redis is loading");
+    assert_unhealthy(&state, &format!("LOADING: {} is loading", crate::product()));
     let () = execute(
         &mut connection(&server).await,
         "CONFIG SET key-load-delay 0",

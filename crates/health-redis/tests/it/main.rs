@@ -1,4 +1,4 @@
-//! Tests against real servers: Debian's `redis-server`.
+//! Tests against real servers: Debian's `redis-server`, unless `HEALTH_REDIS` is the path of another server.
 #![allow(
     clippy::panic,
     clippy::unwrap_used,
@@ -21,7 +21,7 @@ mod lag;
 mod tls;
 mod traffic;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use health_redis::RedisCheck;
@@ -29,6 +29,19 @@ use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::server::Server;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, FromRedisValue};
+
+fn program() -> PathBuf {
+    std::env::var_os("HEALTH_REDIS").map_or_else(|| "redis-server".into(), PathBuf::from)
+}
+
+/// The name that the server uses for itself in its errors.
+fn product() -> &'static str {
+    if program().ends_with("valkey-server") {
+        "Valkey"
+    } else {
+        "Redis"
+    }
+}
 
 fn start(arguments: &'static [&'static str]) -> Server {
     Server::start(move |directory, port| command(directory, port, arguments))
@@ -44,7 +57,7 @@ fn start_replica(primary: &Server) -> Server {
 }
 
 fn command(directory: &Path, port: u16, arguments: &[&str]) -> Command {
-    let mut command = Command::new("redis-server");
+    let mut command = Command::new(program());
     command
         .args(["--bind", "127.0.0.1", "--save", "", "--port"])
         .arg(port.to_string())
