@@ -125,15 +125,17 @@ impl Transactions {
                 "the replica has replicated transactions that this primary lacks",
             ));
         }
+        let from_primary = replica.replicated.written_by(&[channel.primary_id]);
+        let has_replicated = from_primary.transactions().count() > 0;
         // A former primary has its own transactions without having replicated them. Local writes
-        // that the new primary lacks are not progress.
+        // that the new primary lacks are not progress. With `current_pos` and without the primary, the two
+        // look alike until the replica has applied a transaction of that primary.
         let mut own = replica.history.written_by(&[server.id]);
-        if primary.is_some() || !channel.uses_current_pos {
+        if primary.is_some() || !channel.uses_current_pos || has_replicated {
             own = own.shared_with(history);
         }
         // After `RESET MASTER` the primary's numbers start again, but its history keeps what it has replicated.
-        let from_primary = replica.replicated.written_by(&[channel.primary_id]);
-        if primary.is_some() && from_primary.transactions().count() > 0 {
+        if primary.is_some() && has_replicated {
             own = own.not_beyond(leader);
         }
         let unknown = foreign
@@ -150,11 +152,11 @@ impl Transactions {
     }
 }
 
-fn position(text: &str) -> Result<GtidPosition, SourceError> {
+pub(super) fn position(text: &str) -> Result<GtidPosition, SourceError> {
     GtidPosition::parse(text).ok_or_else(unexpected_answer)
 }
 
-fn set(text: &str) -> Result<GtidSet, SourceError> {
+pub(super) fn set(text: &str) -> Result<GtidSet, SourceError> {
     GtidSet::parse(text).ok_or_else(unexpected_answer)
 }
 
@@ -168,6 +170,34 @@ mod tests {
             replicated: position(replicated).unwrap(),
             history: position(&format!("{written},{replicated}")).unwrap(),
         })
+    }
+
+    /// Server 2 follows server 1 by `current_pos`.
+    #[test]
+    fn what_a_mariadb_replica_has_applied_without_its_primary() {
+        for (received, replica, expected) in [
+            // Local writes.
+            ("0-1-99", ("0-2-120", "0-1-90"), 90),
+            // A former primary, before its first transaction from its successor.
+            ("0-2-99", ("0-2-99", ""), 99),
+            ("0-1-100", ("0-2-99", ""), 99),
+            // After a switch back.
+            ("0-2-99", ("0-2-99", "0-1-50"), 99),
+        ] {
+            let channel = Channel {
+                primary_id: 1,
+                received_gtids: Some(received.to_owned()),
+                uses_current_pos: true,
+                ..Channel::default()
+            };
+            let server = Server {
+                id: 2,
+                channels: vec![channel.clone()],
+                ..Server::default()
+            };
+            let found = Transactions::find(&server, &channel, &mariadb(replica), None).unwrap();
+            assert_eq!(found.applied.count(), expected, "{received} {replica:?}");
+        }
     }
 
     /// Server 2 follows server 1.

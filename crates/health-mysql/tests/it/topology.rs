@@ -5,13 +5,14 @@ use std::time::Duration;
 use health_core::Health;
 use health_lag::{Evidence, LagMonitor, Position};
 use health_mysql::lag::{MysqlReplica, write_position};
+use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::lag::Polled;
-use health_testkit::mysql::{admin, start_with};
+use health_testkit::mysql::{self, admin, follow, is_mariadb, mariadb_or_mysql, start_with};
 use health_testkit::server::Server;
 
 use crate::lag::{by_gtid, by_gtid_alone, heartbeat, load, root, run};
 
-async fn on(server: &Server, statements: &str) {
+pub(super) async fn on(server: &Server, statements: &str) {
     let mut connection = admin(server.port).await;
     for sql in statements.split(';') {
         run(&mut connection, sql).await;
@@ -19,20 +20,11 @@ async fn on(server: &Server, statements: &str) {
     connection.disconnect().await.unwrap();
 }
 
-fn server(id: u32) -> Server {
+pub(super) fn server(id: u32) -> Server {
     start_with(id, &["--log-slave-updates", "--max-connections=50"])
 }
 
-async fn follow(replica: &Server, primary: &Server, channel: &str) {
-    let sql = format!(
-        "CHANGE MASTER '{channel}' TO master_host='127.0.0.1', master_port={}, master_user='root', \
-         master_use_gtid=current_pos; START SLAVE '{channel}'",
-        primary.port
-    );
-    on(replica, &sql).await;
-}
-
-async fn pair() -> (Server, Server) {
+pub(super) async fn pair() -> (Server, Server) {
     let (primary, replica) = (server(1), server(2));
     on(&primary, "CREATE DATABASE service").await;
     follow(&replica, &primary, "").await;
@@ -60,7 +52,7 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
         .unknown("is itself a replica")
         .await;
 
-    on(&middle, "STOP SLAVE").await;
+    on(&middle, "STOP REPLICA").await;
     on(&top, "CREATE DATABASE lost").await;
     by_top
         .sample("the write", |sample| sample.behind() == 1)
@@ -68,14 +60,15 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
     assert!(by_middle.remarked("has stopped").await.stopped);
 
     // The middle takes over, and reaches the sequence number of the top.
-    on(&middle, "RESET SLAVE ALL; CREATE DATABASE other").await;
-    by_top.unknown("this primary lacks").await;
+    on(&middle, "RESET REPLICA ALL; CREATE DATABASE other").await;
+    let words = mariadb_or_mysql("this primary lacks", "follows server 2");
+    by_top.unknown(words).await;
 }
 
 #[tokio::test]
 async fn a_busy_channel_does_not_hide_a_stopped_one() {
     let (busy, replica) = pair().await;
-    let quiet = start_with(3, &["--gtid-domain-id=3"]);
+    let quiet = start_with(3, mariadb_or_mysql(&["--gtid-domain-id=3"], &[]));
     on(&quiet, "CREATE DATABASE first").await;
     follow(&replica, &quiet, "quiet").await;
     by_gtid_alone(&replica).unknown("name its channel").await;
@@ -107,7 +100,7 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
     for source in &old {
         source.caught_up().await;
     }
-    on(&second, "STOP SLAVE; RESET SLAVE ALL").await;
+    on(&second, "STOP REPLICA; RESET REPLICA ALL").await;
     follow(&first, &second, "").await;
     for source in [by_gtid(&first, &second), by_gtid_alone(&first)] {
         source.caught_up().await;
@@ -121,14 +114,26 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
 
     on(&second, "CREATE DATABASE mine").await;
     let written = write_position(root(&second)).await.unwrap();
-    for source in [by_gtid(&first, &second), by_gtid_alone(&first)] {
-        let sample = source.caught_up().await;
+    let sample = by_gtid(&first, &second).caught_up().await;
+    assert_eq!(Position::new(sample.applied, sample.epoch), written);
+    let sample = by_gtid_alone(&first).caught_up().await;
+    if is_mariadb() {
         assert_eq!(Position::new(sample.applied, sample.epoch), written);
+    } else {
+        // The replica has transactions of two UUIDs now.
+        assert!(!sample.waitable);
     }
 
     // Two primaries that follow each other are not a cascade, but need distinct domains for a proof.
     follow(&second, &first, "").await;
+    // The idle server has applied older transactions of its primary, but its own later one still counts.
+    by_gtid_alone(&second).caught_up().await;
     let ring = by_gtid(&first, &second);
+    if !is_mariadb() {
+        // MySQL counts the transactions of each server separately.
+        assert!(!ring.caught_up().await.unproven);
+        return;
+    }
     assert!(ring.remarked("gtid_domain_id").await.unproven);
     for change in [
         "SET GLOBAL read_only = 1",
@@ -141,7 +146,49 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
 }
 
 #[tokio::test]
-async fn a_former_primary_can_be_behind_a_successor_that_was_reset() {
+async fn a_read_waits_for_its_write_despite_local_writes_on_the_replica() {
+    let (primary, replica) = pair().await;
+    let mut backup = admin(replica.port).await;
+    load(&mut backup, 20).await;
+    run(&mut backup, "FLUSH TABLES WITH READ LOCK").await;
+    on(&primary, "CREATE DATABASE late").await;
+    let written = write_position(root(&primary)).await.unwrap();
+
+    let health = Health::new();
+    let monitor = LagMonitor::new(&health).unwrap();
+    health.start().unwrap();
+    for (name, source) in [
+        (
+            "compared",
+            MysqlReplica::new("compared", root(&replica)).primary(root(&primary)),
+        ),
+        ("alone", MysqlReplica::new("alone", root(&replica))),
+    ] {
+        let mut polls = monitor
+            .poll(format!("source-{name}"), source)
+            .start()
+            .unwrap();
+        polls.next().await.unwrap();
+        let follower = monitor.follower(name).unwrap();
+        let read = follower.wait_for(written, Duration::from_millis(200)).await;
+        assert!(read.is_err(), "{:?}", follower.status());
+    }
+    by_gtid_alone(&replica)
+        .sample("the write", |sample| sample.behind() == 1)
+        .await;
+
+    run(&mut backup, "UNLOCK TABLES").await;
+    by_gtid(&replica, &primary).caught_up().await;
+    // On MySQL the local writes have a second UUID, so only the source with the primary has positions.
+    for name in mariadb_or_mysql(&["compared", "alone"][..], &["compared"]) {
+        let follower = monitor.follower(name).unwrap();
+        follower.wait_for(written, WAIT_LIMIT).await.unwrap();
+    }
+    health.stop().await;
+}
+
+#[tokio::test]
+async fn on_mariadb_a_former_primary_can_be_behind_a_successor_that_was_reset() {
     let (first, second) = pair().await;
     load(&mut admin(first.port).await, 20).await;
     by_gtid(&second, &first).caught_up().await;
@@ -182,7 +229,7 @@ async fn a_former_primary_can_be_behind_a_successor_that_was_reset() {
 }
 
 #[tokio::test]
-async fn the_busier_of_two_primaries_in_one_domain_is_not_caught_up() {
+async fn on_mariadb_the_busier_of_two_primaries_in_one_domain_is_not_caught_up() {
     let (quiet, busy) = pair().await;
     follow(&quiet, &busy, "").await;
     load(&mut admin(busy.port).await, 20).await;
@@ -247,16 +294,15 @@ async fn a_lag_from_before_the_first_poll_is_reported_with_its_cause() {
     let mut backup = admin(replica.port).await;
     run(&mut backup, "FLUSH TABLES WITH READ LOCK").await;
     beating().unknown("may be old").await;
-    watched.remarked("for a lock").await;
+    // MySQL applies in worker threads, whose waits its replication status omits.
+    if is_mariadb() {
+        watched.remarked("for a lock").await;
+    }
     assert_first_poll(Polled::new("r", heartbeat(&replica, &primary))).await;
     run(&mut backup, "UNLOCK TABLES").await;
     watched.caught_up().await;
 
-    on(
-        &replica,
-        "STOP SLAVE; CHANGE MASTER TO master_delay = 3600; START SLAVE",
-    )
-    .await;
+    mysql::delay_replication(&mut backup).await;
     on(
         &primary,
         "SET timestamp = UNIX_TIMESTAMP() - 100; DELETE FROM service.heartbeat",
