@@ -23,6 +23,9 @@ use health_checks::server::{ErrorKind, Pool, ServerError};
 const MARIADB_LOCK_TIMEOUT: &str =
     "/*M! SET STATEMENT lock_wait_timeout = 1, innodb_lock_wait_timeout = 1 FOR */";
 
+/// An expression that is off if neither `read_only` nor `innodb_read_only` is on. Aurora's readers have only the second.
+pub(crate) const READ_ONLY: &str = "IF(@@global.innodb_read_only, 1, @@global.read_only)";
+
 /// The way in which a check or a lag source reaches the server. You rarely name this type, because these convert into
 /// it:
 ///
@@ -52,7 +55,7 @@ impl ConnectionSource {
         self.0.query(sql, deadline, |_| true).await
     }
 
-    /// Sends a query whose first column is `@@global.read_only`. Closes a connection to a read-only
+    /// Sends a query whose first column is [`READ_ONLY`]. Closes a connection to a read-only
     /// server, so that the next one follows a failover.
     pub(crate) async fn query_primary(&self, sql: &str, deadline: Instant) -> Response {
         self.0.query(sql, deadline, keep_unless_read_only).await
@@ -95,7 +98,7 @@ impl ConnectionSource {
 /// Decides by the result of a query whether its connection is used again.
 type Keep = fn(&Response) -> bool;
 
-/// Rejects a connection whose response shows, in its first column, that `read_only` is on.
+/// Rejects a connection whose response shows, in its first column, that the server is read-only.
 fn keep_unless_read_only(response: &Response) -> bool {
     match response {
         Ok(result_set) => result_set.is_off(0).unwrap_or(true),

@@ -24,17 +24,18 @@
 //! other. So use an address for the primary that follows a failover. The epoch changes with the server id of the
 //! primary.
 //!
+//! A read-only primary may be the former one. While `read_only` or `innodb_read_only` is on, a source closes its
+//! connection to the primary and connects again, at most once a second. In a pool, that replaces one connection each time.
+//!
 //! `Seconds_Behind_Source` only raises a lower bound of the lag, as it is zero while the replica
 //! receives nothing.
-//!
-//! The tests use MariaDB 10.11. For MySQL only the column names and the GTID sets are tested, as
-//! Debian does not package its server.
 
 mod gtid_position;
 mod gtid_set;
 mod heartbeat;
 mod heartbeat_age;
 mod heartbeat_table;
+mod primary;
 mod progress;
 mod query;
 mod reading;

@@ -13,6 +13,7 @@ use health_lag::{
 
 use super::heartbeat_age::HeartbeatAge;
 use super::heartbeat_table::{HeartbeatTable, NOT_REPLICATED};
+use super::primary::Primary;
 use super::reading::reading;
 use super::topology::Server;
 use crate::connection::ConnectionSource;
@@ -54,7 +55,7 @@ use crate::connection::ConnectionSource;
 pub struct MysqlHeartbeat {
     name: String,
     replica: ConnectionSource,
-    primary: ConnectionSource,
+    primary: Primary,
     table: HeartbeatTable,
     writes: bool,
     is_multi_primary: bool,
@@ -89,7 +90,7 @@ impl MysqlHeartbeat {
         Ok(Self {
             name: name.into(),
             replica: replica.into(),
-            primary: primary.into(),
+            primary: Primary::new(primary.into()),
             table: HeartbeatTable::new(table)?,
             writes: false,
             silence: Duration::from_secs(10),
@@ -132,13 +133,15 @@ impl MysqlHeartbeat {
         previous: Option<Seen>,
     ) -> Result<(Seen, u64), SourceError> {
         let started = server::now();
-        let read = self.table.read(&self.primary, primary.id);
+        let read = self.table.read(&self.primary.source, primary.id);
         let written = query_leader(&self.name, read).await?;
         lock(&self.age).observe(primary.id, written.unwrap_or(0), started);
         let newest = if !self.writes {
             written.ok_or_else(|| SourceError::new("the primary has no heartbeat"))?
         } else if primary.is_writable {
-            let write = self.table.write_next(&self.primary, primary.id, written);
+            let write = self
+                .table
+                .write_next(&self.primary.source, primary.id, written);
             query_leader(&self.name, write).await?
         } else {
             return Err(SourceError::new(
@@ -196,7 +199,7 @@ impl LagSource for MysqlHeartbeat {
         // A poll that fails or is cancelled leaves a gap in the heartbeats.
         let previous = lock(&self.seen).take();
         let replica = Server::query(&self.replica).await?;
-        let primary = query_leader(&self.name, Server::query_primary(&self.primary)).await?;
+        let primary = query_leader(&self.name, self.primary.query()).await?;
         if replica.has_become(&primary) {
             return Ok(Readings::inactive());
         }

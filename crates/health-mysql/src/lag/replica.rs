@@ -8,6 +8,7 @@ use health_core::integration::lock;
 use health_lag::{Expected, LagSource, Readings, Sample, SourceError, query_leader};
 
 use super::heartbeat_table::HeartbeatTable;
+use super::primary::Primary;
 use super::progress::Progress;
 use super::reading::reading;
 use super::topology::Server;
@@ -40,7 +41,7 @@ const SHARED_DOMAIN: &str = "it and its primary follow each other and are writab
 pub struct MysqlReplica {
     name: String,
     replica: ConnectionSource,
-    primary: Option<ConnectionSource>,
+    primary: Option<Primary>,
     is_multi_primary: bool,
     channel: Option<String>,
     heartbeat: Option<Result<HeartbeatTable, InvalidSettings>>,
@@ -54,6 +55,11 @@ impl MysqlReplica {
     /// Without its [primary](Self::primary) the replica is compared with what it has received; MariaDB
     /// needs `MASTER_USE_GTID` for that. MySQL needs `gtid_mode=ON` on both servers. Transactions that
     /// only the replica has do not count.
+    ///
+    /// There is one exception, on MariaDB with `MASTER_USE_GTID=current_pos` and without the primary. Until the replica
+    /// has applied a transaction that its primary wrote, its local writes count as progress, and
+    /// [`wait_for`](health_lag::Follower::wait_for) can allow a stale read. Set the [primary](Self::primary) to prevent
+    /// that.
     ///
     /// Without GTIDs the lag is a lower bound: the server's own `Seconds_Behind_Source`, or the age of a
     /// [heartbeat](Self::heartbeat).
@@ -74,7 +80,7 @@ impl MysqlReplica {
     /// In a cascade, pass the server at the top. A server that follows a third one may be stale itself, so it gives
     /// only a lower bound.
     pub fn primary(mut self, source: impl Into<ConnectionSource>) -> Self {
-        self.primary = Some(source.into());
+        self.primary = Some(Primary::new(source.into()));
         self
     }
 
@@ -184,8 +190,8 @@ impl LagSource for MysqlReplica {
         let mut readings = Readings::new();
         let replica = Server::query(&self.replica).await?;
         if replica.is_primary()
-            && let Some(source) = &self.primary
-            && let Ok(primary) = query_leader(&self.name, Server::query_primary(source)).await
+            && let Some(connection) = &self.primary
+            && let Ok(primary) = query_leader(&self.name, connection.query()).await
             && replica.has_become(&primary)
         {
             return Ok(Readings::inactive());
@@ -193,14 +199,10 @@ impl LagSource for MysqlReplica {
         let channel = replica.channel(self.channel.as_deref())?;
         let mut remark = None;
         let (mut sample, upstream) = match &self.primary {
-            Some(source) => {
-                let mut primary = query_leader(&self.name, Server::query(source)).await?;
-                if !primary.is_writable && primary.id != channel.primary_id {
-                    // The connection may lead to a former primary.
-                    primary = query_leader(&self.name, Server::query_primary(source)).await?;
-                }
+            Some(connection) => {
+                let primary = query_leader(&self.name, connection.query()).await?;
                 let sample = self
-                    .sample_with_primary(&replica, channel, &primary, source)
+                    .sample_with_primary(&replica, channel, &primary, &connection.source)
                     .await?;
                 remark = replica
                     .shares_domain_with(&primary)

@@ -4,7 +4,7 @@ use health_checks::server::ServerError;
 use health_lag::SourceError;
 
 use super::query::{deadline, source_error};
-use crate::connection::ConnectionSource;
+use crate::connection::{ConnectionSource, READ_ONLY};
 use crate::replication::{Channel, is_mariadb};
 
 /// A server's place in replication.
@@ -22,26 +22,18 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Only MariaDB executes the comment.
-    const SQL: &str = "SELECT @@global.read_only, @@global.server_id, @@global.log_bin, @@version, \
-        CONCAT(@@global.hostname, ':', @@global.port) /*M! , @@global.gtid_domain_id */";
-
     pub(super) async fn query(source: &ConnectionSource) -> Result<Self, SourceError> {
-        Self::read(source, false).await.map_err(source_error)
+        Self::read(source).await.map_err(source_error)
     }
 
-    /// Also closes a connection to a read-only server, so that the next poll follows a failover.
-    pub(super) async fn query_primary(source: &ConnectionSource) -> Result<Self, SourceError> {
-        Self::read(source, true).await.map_err(source_error)
-    }
-
-    async fn read(source: &ConnectionSource, is_primary: bool) -> Result<Self, ServerError> {
+    async fn read(source: &ConnectionSource) -> Result<Self, ServerError> {
+        // Only MariaDB executes the comment.
+        let sql = format!(
+            "SELECT {READ_ONLY}, @@global.server_id, @@global.log_bin, @@version, \
+             CONCAT(@@global.hostname, ':', @@global.port) /*M! , @@global.gtid_domain_id */"
+        );
         let deadline = deadline();
-        let row = if is_primary {
-            source.query_primary(Self::SQL, deadline).await?
-        } else {
-            source.query(Self::SQL, deadline).await?
-        };
+        let row = source.query(&sql, deadline).await?;
         let version: String = row.value(3)?;
         Ok(Self {
             is_writable: row.is_off(0)?,
