@@ -99,6 +99,13 @@ impl Variables {
         self.text("group_state") == "ONLINE" && self.is_on("read_only")
     }
 
+    /// Whether the server is read-only, and has a replication group whose members the user cannot read.
+    pub(crate) fn may_be_group_secondary(&self) -> bool {
+        !self.text("group_replication_group_name").is_empty()
+            && self.is_on("read_only")
+            && self.number("group_size").is_none()
+    }
+
     /// Why writes fail or hang although `read_only` is off. `previous` is from the
     /// previous run: short waits are normal, so a wait counts only if nothing was committed since.
     pub(crate) fn write_blocker(&self, previous: &Self) -> Option<&'static str> {
@@ -179,12 +186,15 @@ async fn optional_rows(
 mod tests {
     use super::*;
 
-    /// Parses `name=value` pairs. `*` is the prefix of semi-synchronous replication.
-    fn variables(text: &str) -> Variables {
-        let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
-        let pairs = pairs
-            .map(|(name, value)| (name.replace('*', "rpl_semi_sync_source_"), value.to_owned()));
-        Variables(pairs.collect())
+    impl Variables {
+        /// Parses `name=value` pairs. `*` is the prefix of semi-synchronous replication.
+        pub(crate) fn parse(text: &str) -> Self {
+            let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
+            let pairs = pairs.map(|(name, value)| {
+                (name.replace('*', "rpl_semi_sync_source_"), value.to_owned())
+            });
+            Self(pairs.collect())
+        }
     }
 
     #[test]
@@ -215,8 +225,12 @@ mod tests {
                 "group_size=1 group_unreachable=0 group_state=OFFLINE",
                 "serves",
             ),
+            (
+                "group_size=1 group_unreachable=0 group_state=OFFLINE read_only=ON",
+                "has left",
+            ),
         ] {
-            let outage = variables(text).outage().unwrap_or("serves");
+            let outage = Variables::parse(text).outage().unwrap_or("serves");
             assert!(outage.contains(words), "{text}: {outage}");
         }
     }
@@ -241,8 +255,12 @@ mod tests {
             ("", paused, None),
             (paused, paused, Some(FLOW_CONTROL)),
         ] {
-            let now = variables(&format!("*status=ON *wait_no_replica=ON {text}"));
-            assert_eq!(now.write_blocker(&variables(previous)), expected, "{text}");
+            let now = Variables::parse(&format!("*status=ON *wait_no_replica=ON {text}"));
+            assert_eq!(
+                now.write_blocker(&Variables::parse(previous)),
+                expected,
+                "{text}"
+            );
         }
     }
 }

@@ -15,8 +15,13 @@ use health_core::{Check, CheckContext, Outcome, Registration};
 
 use crate::NAME;
 use crate::availability::Variables;
-use crate::connection::{ConnectionSource, is_off, unexpected_answer};
+use crate::connection::{ConnectionSource, READ_ONLY, is_off, unexpected_answer};
 use crate::replication::Channel;
+
+const UNKNOWN_GROUP_ROLE: ErrorKind = ErrorKind::Specific(
+    "is read-only and configured for a replication group; reading its role requires SELECT on \
+     performance_schema.replication_group_members",
+);
 
 /// Checks that a MySQL or MariaDB server responds to `SELECT 1`.
 ///
@@ -26,7 +31,8 @@ use crate::replication::Channel;
 ///
 /// A server that reports that it cannot serve is unhealthy: a Galera node that has no quorum or is not
 /// ready, and a member of a replication group that has no quorum or is not `ONLINE`. The group is
-/// checked if the user has `SELECT` on `performance_schema.replication_group_members`.
+/// checked if the user has `SELECT` on `performance_schema.replication_group_members`. A read-only server
+/// that has left its group is then unhealthy for as long as it keeps its `group_replication_group_name`.
 ///
 /// The check is unhealthy if there is no connection or no response. The check is registered as `mysql`, is
 /// non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy after 3 failures, and recovers after 2
@@ -113,7 +119,8 @@ impl MysqlCheck {
     /// server after a failover. A server is a replica while replication is configured, until `RESET REPLICA ALL`. If a
     /// replica is expected, all its replication threads must run.
     ///
-    /// The user needs `REPLICATION CLIENT`, or on MariaDB `SLAVE MONITOR`.
+    /// The user needs `REPLICATION CLIENT`, or on MariaDB `SLAVE MONITOR`. In a replication group it also needs
+    /// `SELECT` on `performance_schema.replication_group_members`, because only that table identifies a secondary.
     pub fn expect_role(mut self, role: DatabaseRole) -> Self {
         self.expectations.role = Some(role);
         self
@@ -173,13 +180,15 @@ impl MysqlCheck {
         if self.expectations == Expectations::default() {
             return Ok(());
         }
-        let sql = "SELECT @@global.read_only, @@global.innodb_read_only, @@global.max_connections, @@version";
+        let sql = format!(
+            "SELECT {READ_ONLY}, @@global.innodb_read_only, @@global.max_connections, @@version"
+        );
         let expected_role = self.expectations.role;
         let variables =
             if self.expectations.writable || expected_role == Some(DatabaseRole::Primary) {
-                self.source.query_primary(sql, deadline).await?
+                self.source.query_primary(&sql, deadline).await?
             } else {
-                self.source.query(sql, deadline).await?
+                self.source.query(&sql, deadline).await?
             };
         let read_only: String = variables.value(0)?;
         let innodb_read_only: String = variables.value(1)?;
@@ -198,7 +207,7 @@ impl MysqlCheck {
         } else if expected_role.is_some() {
             let version: String = variables.value(3)?;
             let channels = Channel::query(&self.source, &version, deadline).await?;
-            (state.role, state.replication) = role(&channels);
+            (state.role, state.replication) = role(&status, &channels)?;
         }
         Ok(())
     }
@@ -246,16 +255,23 @@ fn writable(read_only: &str, innodb_read_only: &str) -> Result<(), &'static str>
 }
 
 /// The role of a server with these channels, and the state of its replication, which runs only if all channels do.
-fn role(channels: &[Channel]) -> (Option<DatabaseRole>, Option<ReplicationState>) {
+fn role(
+    status: &Variables,
+    channels: &[Channel],
+) -> Result<(Option<DatabaseRole>, Option<ReplicationState>), ServerError> {
     if channels.is_empty() {
-        return (Some(DatabaseRole::Primary), None);
+        // The replication status omits the channels of a group.
+        if status.may_be_group_secondary() {
+            return Err(ServerError::new(UNKNOWN_GROUP_ROLE));
+        }
+        return Ok((Some(DatabaseRole::Primary), None));
     }
     let replication = if channels.iter().all(Channel::runs) {
         ReplicationState::Running
     } else {
         ReplicationState::Stopped
     };
-    (Some(DatabaseRole::Replica), Some(replication))
+    Ok((Some(DatabaseRole::Replica), Some(replication)))
 }
 
 #[cfg(test)]
@@ -294,7 +310,44 @@ mod tests {
                 (Some(Replica), Some(Stopped)),
             ),
         ] {
-            assert_eq!(role(&channels), expected, "{channels:?}");
+            let role = role(&Variables::default(), &channels).unwrap();
+            assert_eq!(role, expected, "{channels:?}");
+        }
+    }
+
+    #[test]
+    fn roles_in_a_replication_group() {
+        use DatabaseRole::{Primary, Replica};
+        let unknown = Err(UNKNOWN_GROUP_ROLE);
+        for (text, channels, expected) in [
+            // The user may not read the members.
+            ("group_replication_group_name=g read_only=ON", 0, unknown),
+            (
+                "group_replication_group_name=g read_only=OFF",
+                0,
+                Ok(Primary),
+            ),
+            (
+                "group_replication_group_name=g read_only=ON",
+                1,
+                Ok(Replica),
+            ),
+            // The user may read them.
+            (
+                "group_replication_group_name=g read_only=OFF group_size=3",
+                0,
+                Ok(Primary),
+            ),
+            // The server has no group.
+            ("group_replication_group_name= read_only=ON", 0, Ok(Primary)),
+            ("read_only=ON", 1, Ok(Replica)),
+        ] {
+            let channels = vec![Channel::default(); channels];
+            let found = match role(&Variables::parse(text), &channels) {
+                Ok((role, _)) => Ok(role.unwrap()),
+                Err(error) => Err(error.kind().clone()),
+            };
+            assert_eq!(found, expected, "{text}");
         }
     }
 }
