@@ -3,13 +3,13 @@
 use health_lag::{Position, SourceError};
 
 use super::query::{query, value};
-use super::transactions::Gtids;
-use crate::connection::{ConnectionSource, is_off};
+use super::transactions::{position, set};
+use crate::connection::{ConnectionSource, READ_ONLY, is_off};
 
 /// Returns a position that covers all transactions committed on `primary` so far, for
 /// [`Follower::wait_for`](health_lag::Follower::wait_for).
 ///
-/// Call it after the commit. It takes two round trips, and needs no privileges.
+/// Call it after the commit. It takes one round trip, and needs no privileges.
 ///
 /// The position is a number of transactions, so the follower's source must be
 /// a [`MysqlReplica`](super::MysqlReplica). That source needs the primary if the
@@ -17,7 +17,11 @@ use crate::connection::{ConnectionSource, is_off};
 ///
 /// # Errors
 ///
-/// Fails if the server is read-only or has no GTIDs, or if a query fails or takes more than a minute.
+/// Fails if the server is read-only or has no GTIDs, or if a query fails or takes more than a minute. The write has been
+/// committed all the same, so read from the primary instead of failing the request.
+///
+/// The call waits for a pool like the service's own queries. On a pool of sqlx, a dead server therefore looks like a
+/// full pool, and the call fails only after the pool's `acquire_timeout`.
 ///
 /// # Cancel safety
 ///
@@ -32,23 +36,37 @@ use crate::connection::{ConnectionSource, is_off};
 /// use health_mysql::lag::write_position;
 ///
 /// sqlx::query("INSERT INTO orders VALUES ()").execute(&primary).await?;
-/// let position = write_position(primary.clone()).await?;
-/// replica.wait_for(position, Duration::from_secs(1)).await?;
+/// let can_read_from_replica = match write_position(primary.clone()).await {
+///     Ok(position) => replica.wait_for(position, Duration::from_secs(1)).await.is_ok(),
+///     Err(_) => false,
+/// };
 /// # Ok(()) }
 /// ```
 pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Position, SourceError> {
     let primary = primary.into();
-    let row = query(
-        &primary,
-        "SELECT @@global.read_only, @@global.server_id, @@version",
-    )
-    .await?;
+    if let Some(pool) = primary.pool() {
+        pool.disable_login();
+    }
+    // After a switchover, a second query through a pool could reach another server. MariaDB executes only the first
+    // comment, and MySQL only the second.
+    let sql = format!(
+        "SELECT {READ_ONLY}, @@global.server_id \
+         /*M! , @@global.gtid_binlog_pos, 'MariaDB' */ \
+         /*!50700 , @@global.gtid_executed, @@global.gtid_mode */"
+    );
+    let row = query(&primary, &sql).await?;
     if !is_off(&value::<String>(&row, 0)?) {
         return Err(SourceError::new("the primary is read-only"));
     }
-    let gtids = Gtids::query(&primary, &value::<String>(&row, 2)?).await?;
-    let gtids = gtids.ok_or_else(|| {
-        SourceError::new("the primary has no GTIDs: gtid_mode is not ON").permanent(true)
-    })?;
-    Ok(Position::new(gtids.written().count(), value(&row, 1)?))
+    let gtids: String = value(&row, 2)?;
+    let gtid_mode: String = value(&row, 3)?;
+    let written = match gtid_mode.as_str() {
+        "MariaDB" => position(&gtids)?.transactions(),
+        "ON" => set(&gtids)?,
+        _ => {
+            let error = SourceError::new("the primary has no GTIDs: gtid_mode is not ON");
+            return Err(error.permanent(true));
+        }
+    };
+    Ok(Position::new(written.count(), value(&row, 1)?))
 }

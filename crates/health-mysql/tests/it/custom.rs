@@ -1,13 +1,20 @@
 //! The check and the lag sources through an implementation of `Query`.
 
-use health_mysql::lag::{MysqlHeartbeat, MysqlReplica};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use health_lag::Position;
+use health_mysql::lag::{MysqlHeartbeat, MysqlReplica, write_position};
 use health_mysql::{ConnectionSource, DatabaseRole, MysqlCheck, Query, QueryResult, Row};
 use health_testkit::harness::result;
 use health_testkit::lag::Polled;
-use health_testkit::mysql::{end, start, start_replica};
+use health_testkit::mysql::{end, is_mariadb, start, start_replica};
 use health_testkit::server::Server;
 use mysql_async::Pool;
 use mysql_async::prelude::Queryable;
+
+use crate::lag::{by_gtid, root};
+use crate::topology::on;
 
 struct Database(Pool);
 
@@ -26,9 +33,37 @@ impl Query for Database {
     }
 }
 
-fn source(server: &Server) -> ConnectionSource {
+fn database(server: &Server) -> Database {
     let pool = Pool::from_url(format!("mysql://root@127.0.0.1:{}", server.port));
-    ConnectionSource::new(Database(pool.unwrap()))
+    Database(pool.unwrap())
+}
+
+fn source(server: &Server) -> ConnectionSource {
+    ConnectionSource::new(database(server))
+}
+
+/// After a switchover, two queries through one pool can reach two servers.
+async fn write_position_sends_one_query(primary: &Server, replica: &Server) {
+    let queries = Arc::new(AtomicUsize::new(0));
+    let client = (Arc::new(database(primary)), Arc::clone(&queries));
+    let counted = ConnectionSource::from_fn(client, async |(database, queries), sql| {
+        queries.fetch_add(1, Ordering::Relaxed);
+        database.query(&sql).await
+    });
+    let written = write_position(counted).await.unwrap();
+    assert_eq!(queries.load(Ordering::Relaxed), 1);
+    let sample = by_gtid(replica, primary).caught_up().await;
+    assert_eq!(Position::new(sample.applied, sample.epoch), written);
+
+    if !is_mariadb() {
+        on(primary, "SET GLOBAL gtid_mode = ON_PERMISSIVE").await;
+        let error = write_position(root(primary)).await.unwrap_err();
+        assert!(error.message().contains("gtid_mode is not ON"), "{error}");
+        assert!(error.is_permanent());
+    }
+    on(primary, "SET GLOBAL read_only = 1").await;
+    let error = write_position(root(primary)).await.unwrap_err();
+    assert_eq!(error.message(), "the primary is read-only");
 }
 
 #[tokio::test]
@@ -39,12 +74,13 @@ async fn any_client_gets_the_check_and_the_lag_sources() {
     let state = result(check.expect_role(DatabaseRole::Replica)).await;
     assert!(state.is_healthy(), "{state:?}");
 
-    let by_gtid = MysqlReplica::new("r", source(&replica)).primary(source(&primary));
-    Polled::new("r", by_gtid).caught_up().await;
+    let compared = MysqlReplica::new("r", source(&replica)).primary(source(&primary));
+    Polled::new("r", compared).caught_up().await;
     let heartbeat = MysqlHeartbeat::new("r", source(&replica), source(&primary), "service.new");
     Polled::new("r", heartbeat.unwrap().enable_writes())
         .sample("a heartbeat", |sample| sample.applied > 0)
         .await;
+    write_position_sends_one_query(&primary, &replica).await;
     end(replica);
     end(primary);
 }

@@ -1,7 +1,10 @@
 //! A pool of the service without a free connection, and one whose connections hang.
 
+use std::time::Duration;
+
 use health_core::{CheckExt, CheckState, CheckStatus, model::Cause};
 use health_mysql::MysqlCheck;
+use health_mysql::lag::write_position;
 use mysql_async::prelude::Queryable;
 
 use crate::check::{SHORT, connect, pool, pooled, sqlx, sqlx08};
@@ -11,6 +14,7 @@ use health_testkit::mysql::{self, address};
 use health_testkit::outage::{
     full_pools_survive_a_changed_password, only_an_outage_fails_full_pools, suspend_until_timeout,
 };
+use health_testkit::proxy::Proxy;
 use health_testkit::server::Server;
 
 const EXHAUSTED: &str = "no free connection in the pool";
@@ -69,9 +73,7 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
         )
     };
     only_an_outage_fails_full_pools(&mut server, checks, fill, async {
-        // MariaDB refuses every login at this limit.
-        let limit = "ALTER USER app@'%' WITH MAX_USER_CONNECTIONS -1";
-        admin.query_drop(limit).await.unwrap();
+        mysql::refuse_further_logins(&mut admin).await;
         // A pool without any connection serves no request.
         for empty in pooled(&address, 1) {
             let state = result(empty).await;
@@ -182,4 +184,19 @@ async fn unanswered(server: &Server, check: &Monitored, words: &str) {
         .run_until(words, |state| failed_with(state, words))
         .await;
     assert_eq!(state.cause(), Cause::Timeout);
+}
+
+#[tokio::test]
+async fn write_position_only_waits_for_a_busy_pool() {
+    let server = mysql::start().await;
+    let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
+    let pool = sqlx(&address("app", port), 1);
+    let taken = pool.acquire().await.unwrap();
+    let request = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        drop(taken);
+    };
+    let (position, ()) = tokio::join!(write_position(pool.clone()), request);
+    position.unwrap();
+    assert_eq!(proxy.accepted(), 1);
 }
