@@ -38,6 +38,22 @@ jobs:
       - if: github.event_name == 'schedule'
         run: cargo xtask soak
 
+  # Current releases of the databases, which Debian 12 does not have.
+  servers:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: rust:1.95-bookworm
+      options: --init --privileged --shm-size=512m
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: Swatinem/rust-cache@v2
+      - uses: mamba-org/setup-micromamba@v2
+      - run: cargo xtask servers
+
   features:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest

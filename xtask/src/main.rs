@@ -12,6 +12,7 @@ mod fuzz;
 mod http;
 mod kubernetes;
 mod release;
+mod servers;
 mod simulate;
 mod soak;
 mod tidy;
@@ -40,6 +41,8 @@ enum Task {
     },
     /// Test the Kubernetes manifests with real pods; needs root
     Kubernetes(kubernetes::Options),
+    /// Test with current releases of PostgreSQL, MySQL, Redis and Valkey; needs micromamba
+    Servers,
     /// Run the long tests: leaks, mutated requests, random schedules, fuzzing
     Soak,
     /// Test the engine with random schedules, or repeat one
@@ -65,6 +68,7 @@ fn run(task: Task) -> Result<()> {
             Ok(cmd!(sh, "cargo run --release -p health-bench -- {arguments...}").run()?)
         }
         Task::Kubernetes(options) => kubernetes::run(sh, &options),
+        Task::Servers => servers::run(sh),
         Task::Soak => soak::run(sh),
         Task::Simulate(options) => simulate::run(sh, &options),
         Task::ReleaseCheck(options) => release::run(sh, &options),
