@@ -74,7 +74,10 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
     let listener = TcpListener::bind(&flags.listen)
         .await
         .map_err(|error| format!("cannot listen on {}: {error}", flags.listen))?;
-    println!("listening on http://{}", listener.local_addr()?);
+    let address = listener.local_addr()?;
+    println!("listening on http://{address}");
+    println!("try: curl -i -d pizza http://{address}/orders");
+    println!("page: http://{address}/health/ui");
     let server = axum::serve(listener, app);
     let report = shutdown
         .serve(|stop| server.with_graceful_shutdown(stop))

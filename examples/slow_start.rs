@@ -34,7 +34,10 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
         .route("/users", get(|| async { "alice, bob" }))
         .with_health(HealthService::builder(&health).details());
     let listener = TcpListener::bind("127.0.0.1:0").await?;
-    println!("listening on http://{}", listener.local_addr()?);
+    let address = listener.local_addr()?;
+    println!("listening on http://{address}");
+    println!("try: curl -i http://{address}/users");
+    println!("page: http://{address}/health/ui");
     let report = shutdown
         .serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop))
         .await;

@@ -56,7 +56,9 @@ async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     let listener = TcpListener::bind(address)
         .await
         .map_err(|error| format!("cannot listen on {address}: {error}"))?;
-    println!("listening on http://{}", listener.local_addr()?);
+    let address = listener.local_addr()?;
+    println!("listening on http://{address}");
+    println!("try: curl -N http://{address}/ticks");
     let server = axum::serve(listener, app);
     let report = shutdown
         .serve(|stop| server.with_graceful_shutdown(stop))
