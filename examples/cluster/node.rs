@@ -48,8 +48,8 @@ pub(crate) struct Flags {
     /// The key of the audit log: at least 16 bytes, the same for all replicas
     #[arg(long, value_name = "FILE")]
     audit_key_file: Option<PathBuf>,
-    /// Where the replicas meet: sqlite:PATH of a separate file, <postgres://USER@HOST/DATABASE>, or, with the feature of that name,
-    /// <etcd://HOST:PORT,HOST:PORT> or kubernetes:NAME. For etcd with TLS, write
+    /// Where the replicas meet: sqlite:PATH of a separate file, <postgres://USER@HOST/DATABASE>, or, with the feature
+    /// of that name, <etcd://HOST:PORT,HOST:PORT> or kubernetes:NAME. For etcd with TLS, write
     /// <etcds://HOST:PORT?cacert=FILE&cert=FILE&key=FILE>
     #[arg(long)]
     store: String,

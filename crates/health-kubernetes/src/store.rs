@@ -28,7 +28,9 @@ const WRITE_ID: &str = "health-cluster/write-id";
 ///
 /// The default lease is 15 s and the interval 5 s, so a member of a quiet cluster sends less than one request a second.
 /// The leader keeps its epoch through an outage of the API server of up to about 7 s. The cluster times out and retries
-/// the calls; the store does neither.
+/// the calls; the store does neither. The leader deletes the Lease of a crashed pod after 10 minutes.
+///
+/// kube logs each failed request as well, which the filter `kube_client=off` suppresses.
 ///
 /// # Examples
 ///

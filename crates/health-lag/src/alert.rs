@@ -99,8 +99,10 @@ pub struct Alert {
     /// Whether the alert fired or resolved.
     pub event: AlertEvent,
     /// Whether the alert has resolved because its problem is over. Use it to tell good news from an alert that only
-    /// ends, such as a prediction that has come true. After a new epoch it can be true although the follower is still
-    /// stuck.
+    /// ends, such as a prediction that has come true. A recovery is about one kind of alert, so another kind may
+    /// still be firing.
+    ///
+    /// It is a known defect that this can be true after a new epoch, although the follower is still stuck.
     pub is_recovery: bool,
     /// The severity of the alert. A resolved alert has the level that it last had.
     pub level: Level,

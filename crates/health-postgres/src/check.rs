@@ -65,6 +65,12 @@ impl PostgresCheck {
     /// A pool without a free connection is degraded while queries on its connections get responses, and unhealthy after
     /// [a minute](Self::progress_timeout) without one. While the pool is full, the check sends about one ping a second
     /// through it, and does not test the expectations. A pool that is closed, or has never served the check, is unhealthy.
+    ///
+    /// A run that waits for the pool also logs in outside of it, for at most 10 s. As long as the pool delivers within
+    /// each run's timeout, a failed login decides nothing. Otherwise it makes the check unhealthy, unless the server has
+    /// rejected the password or is at its connection limit. A slow login counts as load if a ping gets a response
+    /// during the same run. With sqlx, only the first run of an outage waits after a refused login. Later runs fail at
+    /// the refusal, until the pool delivers before it.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         let source = source.into();
         Self {

@@ -50,8 +50,10 @@ pub(crate) const READ_ONLY: ErrorKind = ErrorKind::Specific(
 /// A connection of a pool whose query gets no response in time is closed, not returned. A client cannot be replaced: it
 /// has at most one query in flight, and once its connection has ended, every query fails.
 ///
-/// The server waits at most 500 ms for a lock; no setting outlasts the query. A connection to a
-/// server in another role than expected is closed, so that the next one follows a failover.
+/// The server waits at most 500 ms for a lock. Our timeouts end with the query, with one exception: on a shared
+/// `tokio_postgres::Client`, they also apply to the rest of a transaction that the service has open.
+///
+/// A connection to a server in another role than expected is closed, so that the next one follows a failover.
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {

@@ -28,7 +28,8 @@
 //! position of the leader is `pg_current_wal_flush_lsn()`. `pg_current_wal_insert_lsn()` is further
 //! than what can be sent, so that a standby of an idle primary would seem to be behind. `replay_lag`
 //! and `pg_last_xact_replay_timestamp()` are wrong while the primary is idle, so they count only for a
-//! follower that was already behind when polling started.
+//! follower that was already behind when polling started. With `synchronous_commit = off`, the lag counts a commit
+//! only once the primary has flushed it.
 
 use std::str::FromStr;
 use std::time::Duration;

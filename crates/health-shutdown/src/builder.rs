@@ -105,6 +105,11 @@ impl ShutdownBuilder {
     ///
     /// Keep it below the time after which the orchestrator kills the process. In Kubernetes that is
     /// `terminationGracePeriodSeconds`, 30 s by default. A deadline of more than a year is reduced to a year.
+    ///
+    /// If there are workers or steps after [`Phase::DrainInFlight`], servers must finish within four fifths of the
+    /// deadline. Workers in turn leave a third of the time that remains to [`Phase::Flush`] and the later phases. That
+    /// share is never more than a fifth of the deadline. After the last phase, the node has 3 s to stop its checks and
+    /// to leave its cluster.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline.min(MAX_DEADLINE);
         self

@@ -31,7 +31,11 @@ use crate::triggers::supervisor;
 ///   dropped.
 /// - After [`ShutdownReport::exit_process`], which covers the destructors of `main` and the drop of its runtime.
 ///
-/// So a test, or a program that starts its service again, keeps running after the shutdown.
+/// So a test, or a program that starts its service again, keeps running after the shutdown. Such a program needs a new
+/// `Health` and `Shutdown` for each start. A SIGTERM between two starts ends it at once, but one that arrives during
+/// the shutdown for a failure is lost.
+///
+/// If a hung worker blocks the whole runtime, no step can run, and the watchdog ends the process about 3 s later.
 ///
 /// # Examples
 ///

@@ -27,8 +27,10 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// | is locked against readers, as during an import without WAL | degraded; unhealthy after [a minute](Self::progress_timeout) |
 /// | has 0 bytes, which SQLite reads as a database without tables | degraded |
 ///
-/// Each run opens the file again, so it notices a file that was deleted or replaced. It never creates the file. The
-/// check is registered as `sqlite`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
+/// Each run opens the file again, so it notices a file that was deleted. It does not notice that another valid database
+/// has replaced the file, and it never creates the file.
+///
+/// The check is registered as `sqlite`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
 /// after 3 failures, and recovers after 2 successes. Its detail is `latency_ms`.
 ///
 /// **Use WAL and a busy timeout in the service.** Without them the check's reads can fail a write, and after a crash in

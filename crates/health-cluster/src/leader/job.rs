@@ -51,13 +51,22 @@ impl Job {
     /// | was lost to a crash, a lost lease, or a handover or shutdown that a failure caused | at once, twice; then after 1, 2, 4, 8 and 15 minutes; from the tenth loss, after 15 minutes or a period, whichever is longer |
     /// | was handed over for any other reason | at once, on the next leader |
     ///
-    /// Only a success resets these counts. An overdue round runs once, however many periods were missed.
+    /// Only a success resets these counts. A failed attempt also counts as lost if its member hands over or shuts down
+    /// for a failure within a minute. An error that a round returns after a shutdown has begun is a handover.
+    ///
+    /// A round that always kills its process does so about nine times in the first hour, which keeps a single replica
+    /// down for about 10 minutes. A crash interrupts the other jobs too. So rounds that were lost twice run one at a
+    /// time, and an innocent one can then finish.
+    ///
+    /// A changed period applies at once. An overdue round runs once, however many periods were missed. If the members'
+    /// clocks disagree, a round is early or late by that much.
     ///
     /// The check `cluster` is degraded on all members from a failure or a third loss until the next success. It also
     /// reports a round that is still unfinished after its timeout plus its period, or plus a minute if that is longer.
     ///
     /// A round runs **at least once**, and is repeated after an error too, so it must be safe to repeat. If `period` is
-    /// below a minute, only the first attempt of each leader is stored, so a new leader may run a round early.
+    /// below a minute, only the first attempt of each leader is stored, so a new leader may run a round early, and a
+    /// crash in a later attempt does not count as a loss.
     ///
     /// This is not a cron: there is no time of day, no calendar and no queue.
     ///
@@ -103,7 +112,7 @@ impl Job {
     /// of half a lease, which doubles up to four leases (7.5 s to 60 s by default). The check `cluster` is degraded on
     /// all members until the term ends, or the job has run for its timeout plus a minute.
     ///
-    /// A periodic job that becomes an endless one needs a new name.
+    /// A periodic job that becomes an endless one needs a new name, or its last failure may keep being reported.
     ///
     /// # Examples
     ///

@@ -51,7 +51,9 @@ impl Selection {
 ///
 /// Call [`ready`](Self::ready) before each batch. The batch counts as written at the next call, or when the handle is
 /// dropped. Give each concurrent writer a clone: clones share the followers' capacity, in the order of their calls.
-/// Drop the handle of a writer that has finished; otherwise it delays the others by up to four times the limit.
+/// Drop the handle of a writer that has finished; otherwise it delays the others by up to four times the limit. The
+/// throttle cannot tell such a writer from one that waits for a lock. Batches that have queued behind a long lock still
+/// commit together.
 ///
 /// The throttle starts with one batch, and measures how fast each follower applies. It admits a batch that is expected
 /// to be applied within half the limit. The other half is the reserve for a follower that slows down. Keep batches of

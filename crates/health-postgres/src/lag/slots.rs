@@ -46,7 +46,7 @@ const SQL: &str = concat!(
 ///
 /// While a subscriber copies a table, the check is degraded, because a copy that keeps failing looks like one that
 /// takes long. No subscriber of that database is proven meanwhile: the primary does not know which subscription a copy
-/// belongs to.
+/// belongs to. The slot of a copy is not listed, even if it has been abandoned and retains the log.
 ///
 /// The server retains the log for a slot without a consumer; a remark says how much. A slot that has lost its log has
 /// no data. A slot that is dropped, or lost in a failover, raises an alert if fewer slots remain than are required, or

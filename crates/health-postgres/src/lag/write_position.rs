@@ -22,6 +22,8 @@ const SQL: &str = concat!(
 /// Call it after the commit, through any connection to the primary. It also covers commits with
 /// `synchronous_commit = off`. It takes one round trip and at most one transaction ID, and needs no privileges.
 ///
+/// The position also includes the writes of open transactions, which can add `wal_writer_delay` (200 ms) to the wait.
+///
 /// # Errors
 ///
 /// Fails if the server is a standby, or if the query fails or takes more than a minute. The write has been committed
