@@ -1,5 +1,6 @@
 //! Compares the README's program with its twin, the same service in plain axum. Both get the same traffic and the same
-//! event. Each row in which we do worse is in the list "Where a hand-written service does better" of `docs/checks.md`.
+//! event. Each row in which we do worse is in the list "Where a hand-written service does better" of
+//! `docs/troubleshooting.md`.
 
 mod scenarios;
 mod service;
