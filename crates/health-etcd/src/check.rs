@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use etcd_client::{AlarmAction, AlarmType, Client, Error, GetOptions};
+use etcd_client::{AlarmAction, AlarmMember, AlarmType, Client, Error, GetOptions};
 use health_checks::InvalidSettings;
 use health_checks::server::{self, ServerError, Stage, timed, within};
 use health_core::{Check, CheckContext, Outcome, Registration};
@@ -90,7 +90,7 @@ impl Check for EtcdCheck {
         let deadline = server::deadline(cx);
         let leaderless = OnceLock::new();
         let status = self.source.call(|client| async {
-            let member = status(client).await?;
+            let member = Box::pin(status(client)).await?;
             if member.has_leader() {
                 return Ok(member);
             }
@@ -147,7 +147,7 @@ async fn alarms_only(client: Client) -> Result<MemberStatus, Error> {
         Err(error) if is_permission_denied(&error) => return Ok(MemberStatus::default()),
         listed => listed?,
     };
-    let alarms = listed.alarms().iter().map(|member| member.alarm());
+    let alarms = listed.alarms().iter().map(AlarmMember::alarm);
     Ok(MemberStatus {
         errors: Some(alarms.map(|alarm| alarm.as_str_name().to_owned()).collect()),
         ..MemberStatus::default()

@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use crate::{run, start_without_password};
 
 /// A wait for this long fails the test, so a result shows that there was no such wait.
-const NEVER: Duration = Duration::from_hours(1);
+const NEVER: Duration = Duration::from_secs(3_600);
 /// The timeout of a run that is meant to reach it.
 const SHORT: Duration = Duration::from_secs(1);
 
