@@ -138,10 +138,11 @@ async fn only_a_result_that_disagrees_is_confirmed_soon() {
     for (what, results, register, expected) in [
         ("healthy", &[H][..], same, regular.clone()),
         (
-            "unhealthy from the first result on: six retries while it backs off",
+            // These retries take at most 31 s, so none of them can coincide with one of the 19 regular runs.
+            "unhealthy from the first result on: five retries while it backs off",
             &[U],
-            same,
-            17..=18,
+            |check| check.interval(secs(32)),
+            24..=24,
         ),
         (
             "the least interval holds for retries",
