@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
 use health_core::Health;
-use health_core::integration::watch_runtime;
+use health_core::integration::{OnPanic, watch_runtime};
 use health_core::model::Phase;
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, SetOnce, watch};
@@ -139,7 +139,8 @@ impl ShutdownBuilder {
     /// Begins a shutdown, with exit code 71, when any task or thread of the process panics.
     ///
     /// Use it if the service cannot be trusted after a panic. Panics in checks, guards and steps do not count.
-    /// The panic of a worker gives exit code 70, with or without this option.
+    /// The panic of a worker gives exit code 70, with or without this option. With it, so does a panic in a worker's
+    /// [attempt](crate::Worker::attempt), which otherwise only degrades the node.
     ///
     /// This installs a panic hook, which also calls the previous one. The hook is global, so in a test binary the
     /// panic of another test begins this shutdown too.
@@ -263,6 +264,11 @@ impl ShutdownBuilder {
             drain_delay,
             phase_deadlines: self.phase_deadlines,
             policy: self.policy.clone(),
+            on_panic: if self.on_panic {
+                OnPanic::Unwind
+            } else {
+                OnPanic::FailAttempt
+            },
             plan: Mutex::default(),
             triggered: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),

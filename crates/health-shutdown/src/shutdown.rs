@@ -163,13 +163,14 @@ impl Shutdown {
     /// The worker appears in the node's report as a critical liveness check. Its future returns `()` or `Ok(())`,
     /// and `?` works with any error.
     ///
-    /// If it panics, returns before the shutdown, or hangs, the service shuts down with exit code 70. It hangs if it
-    /// spends `timeout` outside of [`Worker::wait`] and [`Worker::idle`] without a [`Worker::beat`]. Time in which
-    /// the process is suspended does not count. A dedicated thread watches each worker, so one that blocks the runtime
-    /// is detected too. With a [`CriticalPolicy`](crate::CriticalPolicy), guards can delay the shutdown.
+    /// Run each job in [`Worker::attempt`]. A job that fails, panics or exceeds `timeout` there only degrades the
+    /// check, because a restart repairs neither a dependency nor a bad job.
     ///
-    /// `timeout` must exceed the longest wait of any client that the worker uses. For example, sqlx waits 30 s for a
-    /// connection, so a shorter timeout would restart the service in each outage of its database.
+    /// If the worker itself panics, returns before the shutdown, or hangs, the service shuts down with exit code 70.
+    /// It hangs if it spends `timeout` outside of [`Worker::wait`] and [`Worker::idle`] without a [`Worker::beat`], or
+    /// ten times as long in an attempt. Time in which the process is suspended does not count. A dedicated thread
+    /// watches each worker, so one that blocks the runtime is detected too. With a
+    /// [`CriticalPolicy`](crate::CriticalPolicy), guards can delay the shutdown.
     ///
     /// With a worker, the runtime is watched as well. If any task stalls the runtime of a running node for 3 s,
     /// readiness fails; after 10 s liveness fails too.
@@ -197,7 +198,10 @@ impl Shutdown {
     /// #     tokio::time::sleep(Duration::from_millis(200)).await;
     /// #     job
     /// # }
-    /// # async fn store(_job: u32) { STORED.fetch_add(1, Ordering::Relaxed); }
+    /// # async fn store(_job: u32) -> std::io::Result<()> {
+    /// #     STORED.fetch_add(1, Ordering::Relaxed);
+    /// #     Ok(())
+    /// # }
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let shutdown = health_shutdown::Shutdown::new(&health_core::Health::new())?;
@@ -211,7 +215,7 @@ impl Shutdown {
     /// })?;
     /// shutdown.spawn_worker("store", Duration::from_secs(60), |mut worker| async move {
     ///     while let Some(job) = worker.wait(queue.recv()).await {
-    ///         store(job).await;
+    ///         worker.attempt("store a job", async { Ok(store(job).await?) }).await;
     ///     }
     /// })?;
     ///

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use health_core::integration::{
-    begin_shutdown_deferring_logs, lock, redaction, report_deferring_logs,
+    OnPanic, begin_shutdown_deferring_logs, lock, redaction, report_deferring_logs,
 };
 use health_core::model::{Lifecycle, Phase, ReadinessOverride};
 use health_core::{Health, Probe, Reporter};
@@ -53,6 +53,8 @@ pub(crate) struct Inner {
     pub(crate) drain_delay: Duration,
     pub(crate) phase_deadlines: BTreeMap<Phase, Duration>,
     pub(crate) policy: Option<CriticalPolicy>,
+    /// What a panic in a worker's attempt does.
+    pub(crate) on_panic: OnPanic,
     pub(crate) plan: Mutex<Plan>,
     /// Whether `begin` has been called.
     pub(crate) triggered: AtomicBool,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use health_core::BoxError;
-use health_core::integration::{TaskOutput, spawn_thread, truncate};
+use health_core::integration::{TaskOutput, WorkerControl, spawn_thread, truncate};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
@@ -43,6 +43,8 @@ pub struct Step {
     pub(crate) drains: Option<Duration>,
     /// The server or worker that the step stops.
     pub(crate) task: Option<AbortHandle>,
+    /// The worker that the step stops. If the step is aborted, the report says where that worker was.
+    pub(crate) worker: Option<Arc<WorkerControl>>,
     /// What it means if the step is aborted.
     pub(crate) abort_hint: Option<&'static str>,
     pub(crate) run: Box<dyn FnOnce(StepContext) -> StepFuture + Send>,
@@ -84,6 +86,7 @@ impl Step {
             deadline: None,
             drains: None,
             task: None,
+            worker: None,
             abort_hint: None,
             run: Box::new(|cx| {
                 let future = run(cx);

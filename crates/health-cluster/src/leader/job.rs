@@ -108,9 +108,12 @@ impl Job {
     ///
     /// `work` waits in [`Worker::idle`], which returns `None` when it is time to hand over. Then `work` returns.
     ///
-    /// The job has failed if it returns earlier, even with `Ok`, or if it panics or hangs. It restarts after a backoff
-    /// of half a lease, which doubles up to four leases (7.5 s to 60 s by default). The check `cluster` is degraded on
-    /// all members until the term ends, or the job has run for its timeout plus a minute.
+    /// Run the work itself in [`Worker::attempt`]. An error, a panic or a delay there degrades the check `cluster` on
+    /// all members, and the job keeps running.
+    ///
+    /// The job has failed if it returns before the handover, even with `Ok`, or if it panics or hangs. It restarts after
+    /// a backoff of half a lease, which doubles up to four leases (7.5 s to 60 s by default). The check `cluster` is
+    /// degraded on all members until the term ends, or the job has run for its timeout plus a minute.
     ///
     /// A periodic job that becomes an endless one needs a new name, or its last failure may keep being reported.
     ///
@@ -124,9 +127,8 @@ impl Job {
     /// # async fn apply(_change: u64, _epoch: u64) -> std::io::Result<()> { Ok(()) }
     /// let controller = Job::endless("controller", |mut worker, epoch| async move {
     ///     while let Some(change) = worker.idle(next_change()).await {
-    ///         apply(change, epoch).await?;
+    ///         worker.attempt("apply a change", async { Ok(apply(change, epoch).await?) }).await;
     ///     }
-    ///     Ok(())
     /// })
     /// .timeout(Duration::from_secs(60));
     /// ```
@@ -167,7 +169,8 @@ impl JobBuilder {
     /// Sets how long a round may take, or how long an endless job may spend outside of [`Worker::idle`] without a
     /// [`Worker::beat`]. After that time the job is dropped, and has failed. A handover waits this long at most.
     ///
-    /// The timeout must exceed the longest wait of any client that the job uses, such as sqlx's 30 s for a connection.
+    /// In a [`Worker::attempt`], an endless job is only degraded after this time, and dropped after ten times as long.
+    /// The timeout of a round must exceed the longest wait of its clients, such as sqlx's 30 s for a connection.
     pub fn timeout(self, timeout: Duration) -> Job {
         Job { timeout, ..self.0 }
     }

@@ -25,14 +25,6 @@ pub(crate) struct JobState {
 }
 
 impl JobState {
-    /// The problem of this term, or else the failure of the last round.
-    pub(crate) fn fault(&self) -> Option<&String> {
-        match &self.problem {
-            Some(problem) => Some(problem),
-            None => self.rounds.as_ref()?.failure.as_ref(),
-        }
-    }
-
     /// What is wrong with the job, and what happens next.
     fn describe_problem(&self) -> Option<String> {
         match &self.problem {
@@ -95,6 +87,9 @@ impl fmt::Display for Rounds {
 pub(crate) struct OwnJob {
     pub(crate) timeout: Duration,
     pub(crate) state: JobState,
+    /// What fails in the running call of an endless job, such as ``failed to send a mail on `a` ``. It is kept apart
+    /// from the problem in `state`, so that neither erases the other.
+    pub(crate) worker_problem: Option<String>,
     pub(crate) unfinished: Option<Unfinished>,
     /// The attempts of a periodic job on this member, by result.
     pub(crate) round_counts: BTreeMap<&'static str, u64>,
@@ -115,9 +110,24 @@ impl OwnJob {
         }
     }
 
+    /// What is wrong in this term: a restart or a handover, and a failure in the worker.
+    fn problem(&self) -> Option<String> {
+        match (&self.state.problem, &self.worker_problem) {
+            (Some(problem), Some(worker)) => Some(format!("{problem}; it {worker}")),
+            (problem, worker) => problem.clone().or(worker.clone()),
+        }
+    }
+
+    /// The problem of this term, or else the failure of the last round.
+    pub(crate) fn fault(&self) -> Option<String> {
+        self.problem()
+            .or_else(|| self.state.rounds.as_ref()?.failure.clone())
+    }
+
     /// The state to publish. The leader's clock alone decides whether a round is overdue, so all members agree.
     pub(crate) fn state_at(&self, now_ms: u64) -> JobState {
         let mut state = self.state.clone();
+        state.problem = self.problem();
         if let Some(rounds) = &mut state.rounds {
             let overdue = self.unfinished.filter(|round| now_ms > round.deadline_ms);
             rounds.overdue_since_ms = overdue.map(|round| round.since_ms);

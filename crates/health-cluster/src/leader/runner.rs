@@ -4,7 +4,9 @@ use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::integration::{HangDetector, WorkerControl, catch_panic, error_chain};
+use health_core::integration::{
+    HangDetector, OnPanic, WorkerControl, WorkerLocation, WorkerState, catch_panic, error_chain,
+};
 use humantime::format_duration;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -64,12 +66,21 @@ impl<'a> Runner<'a> {
 
     /// Starts the job, and waits until it returns or has to be dropped.
     async fn wait_for_exit(&mut self, epoch: u64) -> Exit {
-        let control = WorkerControl::default();
-        let _cancel_on_drop = self.spawn(&control, epoch).await;
         let context = self.context;
         let publisher = self.publisher;
+        let redaction = context.redaction.clone();
+        let control = WorkerControl::new(publisher.name, redaction, OnPanic::FailAttempt);
+        let _cancel_on_drop = self.spawn(&control, epoch).await;
         let limit = self.job.timeout;
-        let overrun = overrun(self.job.period, limit, &control);
+        let is_periodic = self.job.period.is_some();
+        let overrun = async {
+            if is_periodic {
+                sleep(limit).await;
+                format!("exceeded its timeout of {}", format_duration(limit))
+            } else {
+                watch_worker(&control, limit, publisher).await
+            }
+        };
         let handover = async {
             context.leadership.stop_requested(epoch).await;
             control.stop();
@@ -209,17 +220,28 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// Completes when a round has taken `limit`, or an endless job has been silent for that long. Returns what happened.
-async fn overrun(period: Option<Duration>, limit: Duration, control: &WorkerControl) -> String {
-    if period.is_some() {
-        sleep(limit).await;
-        return format!("exceeded its timeout of {}", format_duration(limit));
-    }
-    let mut detector = HangDetector::new(limit);
-    while !detector.observe(control.beats()) {
+/// Publishes what fails in the worker of an endless job. Completes when the job hangs, and returns what happened.
+async fn watch_worker(
+    control: &WorkerControl,
+    timeout: Duration,
+    publisher: JobPublisher<'_>,
+) -> String {
+    let mut detector = HangDetector::new(timeout);
+    let hang = loop {
+        match control.observe(&mut detector) {
+            WorkerState::Working => publisher.set_worker_problem(None),
+            WorkerState::Failing(how) => publisher.set_worker_problem(Some(&how)),
+            WorkerState::Hung(hang) => break hang,
+        }
         sleep(detector.tick()).await;
+    };
+    let limit = format_duration(hang.limit);
+    match hang.location {
+        WorkerLocation::Attempt(action) => {
+            format!("made no progress for {limit} while trying to {action}")
+        }
+        WorkerLocation::Wait | WorkerLocation::Job => format!("made no progress for {limit}"),
     }
-    format!("made no progress for {}", format_duration(limit))
 }
 
 /// Publishes the state of one job in this member's heartbeat.
@@ -233,9 +255,9 @@ impl JobPublisher<'_> {
     /// Changes the job. A new or ended fault is announced at once, and any other change with the next heartbeat.
     pub(super) fn update(self, change: impl FnOnce(&mut OwnJob)) {
         if let Some(job) = self.context.jobs().get_mut(self.name) {
-            let before = job.state.fault().cloned();
+            let before = job.fault();
             change(job);
-            if job.state.fault() != before.as_ref() {
+            if job.fault() != before {
                 self.context.wake_heartbeats.notify_one();
                 self.context.wake_election.notify_one();
             }
@@ -257,6 +279,19 @@ impl JobPublisher<'_> {
 
     pub(super) fn clear_problem(self) {
         self.update(|job| job.state.problem = None);
+    }
+
+    /// Replaces all problems of an endless job whose call has ended.
+    pub(super) fn end_call(self, problem: Option<String>) {
+        self.update(|job| {
+            job.state.problem = problem;
+            job.worker_problem = None;
+        });
+    }
+
+    /// Shows what fails in the worker of an endless job, or that nothing does.
+    fn set_worker_problem(self, what: Option<&str>) {
+        self.update(|job| job.worker_problem = what.map(|what| self.here(what)));
     }
 
     /// Adds this member's name to `what`.

@@ -35,9 +35,10 @@ pub(crate) async fn run(context: Arc<Context>, job: Job) {
             // The same term may follow: it was extended at the last moment, or its handover waits for other jobs.
             Halt::TermOver | Halt::ThreadBlocked => {}
         }
-        runner
-            .publisher
-            .update(|job| job.state = JobState::default());
+        runner.publisher.update(|job| {
+            job.state = JobState::default();
+            job.worker_problem = None;
+        });
     }
 }
 
@@ -79,7 +80,7 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, 
         };
         if attempt.ending != Ending::Failed {
             runner.report(&attempt, Duration::ZERO);
-            publisher.clear_problem();
+            publisher.end_call(None);
             runner.join(epoch).await?;
             return Err(Halt::Handover);
         }
@@ -87,7 +88,7 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, 
         let failure = publisher.here(attempt.exit.describe());
         let due = runner.time_after(backoff);
         let problem = format!("{failure}, and the next attempt is due at {due}");
-        publisher.update(|job| job.state.problem = Some(problem));
+        publisher.end_call(Some(problem));
         runner.join(epoch).await?;
         drop(working);
         context.leadership.during(epoch, sleep(backoff)).await?;

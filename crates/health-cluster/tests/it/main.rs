@@ -8,6 +8,7 @@
 
 #[cfg(feature = "admin")]
 mod admin;
+mod attempts;
 mod budget;
 #[cfg(feature = "config")]
 mod config;

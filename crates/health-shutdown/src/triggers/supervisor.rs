@@ -1,4 +1,4 @@
-//! Runs a worker, and begins a shutdown when it fails.
+//! Runs a worker, shows its state in a check, and begins a shutdown when it hangs or ends.
 //!
 //! A task supervises the worker. A thread watches it too, because a worker may block the runtime of that task.
 
@@ -10,11 +10,12 @@ use std::thread;
 use std::time::Duration;
 
 use health_core::integration::{
-    HangDetector, TaskOutput, Worker, WorkerControl, catch_panic, lock, runtime_stall,
-    spawn_thread, watch_runtime,
+    Hang, HangDetector, TaskOutput, Worker, WorkerControl, WorkerLocation, WorkerState,
+    catch_panic, lock, redaction, report_deferring_logs, runtime_stall, spawn_thread,
+    watch_runtime,
 };
 use health_core::model::Phase;
-use health_core::{Reporter, ReporterSpec};
+use health_core::{Outcome, Reporter, ReporterSpec};
 use tokio::runtime::Handle;
 use tokio::sync::SetOnce;
 use tokio::task::{self, AbortHandle};
@@ -32,14 +33,10 @@ const PHASE: Phase = Phase::StopServices;
 const BLOCKED_AFTER: Duration = Duration::from_secs(2);
 const BLOCKED_TICK: Duration = Duration::from_millis(100);
 
-/// Why a worker may not have returned after it was asked to stop.
-const NOT_STOPPED: &str = "the worker was still in a job, waited for a channel that still had a sender, \
-    or ignored `is_stopping` and the `None` from `idle`";
-
 struct Supervisor {
     name: String,
     timeout: Duration,
-    worker: WorkerControl,
+    worker: Arc<WorkerControl>,
     shutdown: Weak<Inner>,
     all: Arc<Workers>,
     /// Whether the worker occupies a thread now.
@@ -67,11 +64,13 @@ where
     let reporter = shutdown
         .health
         .register_reporter(ReporterSpec::new(&name).critical().live())?;
-    reporter.set_healthy();
+    reporter.report(working());
+    let control = WorkerControl::new(&name, redaction(&shutdown.health), shutdown.on_panic);
+    let control = Arc::new(control);
     let supervisor = Arc::new(Supervisor {
         name,
         timeout,
-        worker: WorkerControl::default(),
+        worker: Arc::clone(&control),
         shutdown: Arc::downgrade(shutdown),
         all: Arc::clone(&shutdown.workers),
         is_polled: AtomicBool::new(false),
@@ -106,11 +105,16 @@ where
         let result = supervisor.result.wait().await;
         Ok(result.clone().map_err(|failure| failure.to_string())?)
     });
-    step.abort_hint = Some(NOT_STOPPED);
+    step.worker = Some(control);
     step.task = Some(running);
     step.drains = Some(timeout);
     shutdown.insert_step(PHASE, step);
     Ok(())
+}
+
+/// The result of the check while the worker works or waits.
+fn working() -> Outcome {
+    Outcome::healthy().with_message("running")
 }
 
 impl Supervisor {
@@ -151,12 +155,19 @@ impl Supervisor {
     async fn supervise(self: Arc<Self>, task: AbortOnDropHandle<()>, reporter: Reporter) {
         let task_id = task.abort_handle().id();
         let mut detector = HangDetector::new(self.timeout);
+        let mut shown = WorkerState::Working;
         let result = loop {
-            match tokio::time::timeout(detector.tick(), self.result.wait()).await {
-                Ok(result) => break result,
-                Err(_) if detector.observe(self.worker.beats()) => self.fail_as_hung(task_id),
-                Err(_) => {}
+            if let Ok(result) = tokio::time::timeout(detector.tick(), self.result.wait()).await {
+                break result;
             }
+            let state = self.worker.observe(&mut detector);
+            match &state {
+                _ if state == shown => {}
+                WorkerState::Working => self.show(&reporter, working()),
+                WorkerState::Failing(how) => self.show(&reporter, Outcome::degraded(how.clone())),
+                WorkerState::Hung(hang) => self.fail_as_hung(task_id, *hang),
+            }
+            shown = state;
         };
         drop(task);
         let (Err(failure), Some(shutdown)) = (result, self.shutdown.upgrade()) else {
@@ -180,6 +191,14 @@ impl Supervisor {
         futures_util::future::join(restart, report).await;
     }
 
+    /// Reports `outcome` without waiting for the log, because the worker's step waits for this task.
+    fn show(&self, reporter: &Reporter, outcome: Outcome) {
+        let lines = report_deferring_logs(reporter, outcome);
+        if let Some(shutdown) = self.shutdown.upgrade() {
+            shutdown.log.write(|| lines.write());
+        }
+    }
+
     /// The thread: detects a hang without the runtime, and ends the process if no step can run.
     fn watch(&self, task: &AbortHandle) {
         let mut detector = HangDetector::new(self.timeout);
@@ -188,8 +207,10 @@ impl Supervisor {
             // If another worker blocks the runtime, the failure is that worker's.
             let may_be_starved = !self.is_polled.load(Ordering::Relaxed)
                 && self.all.polled.load(Ordering::Relaxed) > 0;
-            if detector.observe(self.worker.beats()) && !may_be_starved {
-                self.fail_as_hung(task.id());
+            if let WorkerState::Hung(hang) = self.worker.observe(&mut detector)
+                && !may_be_starved
+            {
+                self.fail_as_hung(task.id(), hang);
             }
         }
         let Some(Err(failure)) = self.result.get() else {
@@ -212,16 +233,18 @@ impl Supervisor {
         }
     }
 
-    fn fail_as_hung(&self, task: task::Id) {
+    fn fail_as_hung(&self, task: task::Id, Hang { location, limit }: Hang) {
         self.all.has_hung.store(true, Ordering::Relaxed);
-        let timeout = self.timeout;
-        let how = if self.worker.worker(None).is_stopping() {
-            format!(
-                "is hung: it must stop, but has been in a job, or waiting for a channel that still has a sender, \
-                 for {timeout:?}"
-            )
-        } else {
-            format!("is hung: it has not called `beat`, `idle` or `wait` for {timeout:?}")
+        let how = match location {
+            WorkerLocation::Attempt(action) => {
+                format!("is hung: it has been trying to {action} for {limit:?}")
+            }
+            WorkerLocation::Job if !self.worker.worker(None).is_stopping() => {
+                format!("is hung: it has not called `beat`, `idle` or `wait` for {limit:?}")
+            }
+            WorkerLocation::Job | WorkerLocation::Wait => {
+                format!("is hung: it must stop, but after {limit:?} it was {location}")
+            }
         };
         self.fail(task, &how, None);
     }

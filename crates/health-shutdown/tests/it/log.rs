@@ -34,7 +34,7 @@ impl Write for LineSender {
     }
 }
 
-fn subscribe() -> (impl Sized, Receiver<String>) {
+pub(crate) fn subscribe() -> (impl Sized, Receiver<String>) {
     let (send, lines) = channel();
     let subscriber = tracing_subscriber::fmt()
         .with_ansi(false)
@@ -134,7 +134,7 @@ async fn a_subscriber_that_blocks_delays_nothing() {
 }
 
 /// The log up to the line that contains `last`.
-fn read_until(lines: &Receiver<String>, last: &str) -> String {
+pub(crate) fn read_until(lines: &Receiver<String>, last: &str) -> String {
     let mut log = String::new();
     while !log.contains(last) {
         log += &lines.recv_timeout(Duration::from_secs(60)).unwrap();

@@ -12,6 +12,7 @@
     reason = "tests spawn what they stop, and read the paused clock"
 )]
 
+mod attempts;
 mod axum;
 #[cfg(feature = "deserialize")]
 mod config;

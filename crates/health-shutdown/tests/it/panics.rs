@@ -11,10 +11,11 @@ use health_core::{
     extension::{CriticalFailure, Guard, Veto},
     model::Cause,
 };
-use health_shutdown::{CriticalPolicy, Phase, Reason, Step};
+use health_shutdown::{CriticalPolicy, Phase, Reason, Step, Worker};
 use health_testkit::harness::{alone, eventually};
 
 use crate::journal::{counter, in_process};
+use crate::secs;
 
 /// Panics, with the return type of a check or step.
 fn panics(message: &str) {
@@ -105,4 +106,26 @@ fn the_panic_of_any_thread_begins_a_shutdown() {
         assert!(reason.contains("a named thread"), "{reason}");
     }
     alone("panics::the_panic_of_any_thread_begins_a_shutdown", test);
+}
+
+#[test]
+fn a_panic_in_an_attempt_ends_the_service() {
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    async fn test() {
+        let shutdown = in_process(&Health::new()).on_panic().install().unwrap();
+        let work = |mut worker: Worker| async move {
+            worker
+                .attempt("read", async { Err("an error".into()) })
+                .await;
+            let inner = async { _ = worker.attempt("send", async { panics("a job") }).await };
+            worker.attempt("send all", inner).await;
+            worker.idle(std::future::pending::<()>()).await;
+        };
+        shutdown.spawn_worker("mail", secs(10), work).unwrap();
+        let report = tokio::time::timeout(secs(60), shutdown.run()).await;
+        let report = report.unwrap();
+        assert_eq!(report.exit_code(), 70, "{report}");
+        assert_eq!(report.reason.to_string(), "worker `mail` panicked: a job");
+    }
+    alone("panics::a_panic_in_an_attempt_ends_the_service", test);
 }

@@ -220,3 +220,34 @@ async fn a_hang_after_a_long_wait_gives_exit_code_70() {
     assert!(timeout(secs(119), shutdown.announced()).await.is_err());
     assert_eq!(shutdown.run().await.exit_code(), 70);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_report_says_where_an_aborted_worker_was() {
+    let places = ["in `wait`", "in an attempt to store", "in a job"];
+    for is_held_up in [false, true] {
+        for (index, place) in places.into_iter().enumerate() {
+            let shutdown = running().1.install().unwrap();
+            let work = move |mut worker: Worker| async move {
+                worker.idle(pending::<()>()).await;
+                // A cancelled wait is over.
+                let _ = timeout(secs(1), worker.wait(pending::<()>())).await;
+                match index {
+                    0 => worker.wait(pending()).await,
+                    1 => _ = worker.attempt("store", pending::<()>()).await,
+                    _ => pending().await,
+                }
+            };
+            shutdown.spawn_worker("jobs", secs(60), work).unwrap();
+            if is_held_up {
+                shutdown.spawn_server("api", |_| pending::<()>()).unwrap();
+            }
+            shutdown.request("a test");
+            let report = shutdown.run().await;
+            assert_eq!(report.exit_code(), 124, "{report}");
+            let text = report.to_string();
+            let mut named = places.to_vec();
+            named.retain(|place| text.contains(&format!("the worker was {place}")));
+            assert_eq!(named, [place], "{report}");
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! A job that fails or is slow in `Worker::attempt` degrades the node, and leaves it running.
+
+use std::future::{pending, ready};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use health_core::{BoxError, CheckStatus, Health, Probe};
+use health_shutdown::{Shutdown, Worker};
+use tokio::sync::mpsc;
+use tokio::task::yield_now;
+use tokio::time::{sleep, timeout};
+
+use crate::critical::policy;
+use crate::journal::{Journal, counter, running};
+use crate::log::{read_until, subscribe};
+use crate::secs;
+
+const TIMEOUT: Duration = secs(10);
+
+/// Starts a node with a critical policy and the worker `mail`, which is idle once `work` has returned.
+fn start<F>(work: impl FnOnce(Worker) -> F) -> (Health, Shutdown)
+where
+    F: Future<Output = Worker> + Send + 'static,
+{
+    let (health, shutdown) = running();
+    let shutdown = shutdown.on_critical_failure(policy()).install().unwrap();
+    let spawned = shutdown.spawn_worker("mail", TIMEOUT, |worker| {
+        let work = work(worker);
+        async { _ = work.await.idle(pending::<()>()).await }
+    });
+    spawned.unwrap();
+    (health, shutdown)
+}
+
+async fn refuse() -> Result<(), BoxError> {
+    yield_now().await;
+    Err("refused by smtp://app:hunter2@relay".into())
+}
+
+async fn crash() -> Result<(), BoxError> {
+    yield_now().await;
+    panic!("cannot parse smtp://app:hunter2@relay")
+}
+
+#[track_caller]
+fn assert_check(health: &Health, status: CheckStatus, message: &str) {
+    let check = health.check_state("mail").unwrap();
+    assert_eq!((check.status(), check.message()), (status, message));
+    for probe in [Probe::Health, Probe::Ready, Probe::Live, Probe::Startup] {
+        assert!(health.verdict(probe).passing, "{probe:?}");
+    }
+    assert_eq!(counter(health, "critical_failures"), 0);
+}
+
+#[track_caller]
+fn assert_healthy(health: &Health) {
+    assert_check(health, CheckStatus::Healthy, "running");
+}
+
+#[track_caller]
+fn assert_degraded(health: &Health, message: &str) {
+    assert_check(health, CheckStatus::Degraded, message);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_error_or_a_panic_degrades_the_node_until_the_same_action_succeeds() {
+    for panics in [false, true] {
+        let (health, shutdown) = start(|mut worker| async move {
+            worker.idle(sleep(secs(5))).await;
+            let job = async {
+                if panics {
+                    crash().await
+                } else {
+                    refuse().await
+                }
+            };
+            assert!(!worker.attempt("send a mail", job).await);
+            for _ in 0..1_000 {
+                assert!(worker.attempt("read the outbox", sleep(secs(1))).await);
+            }
+            assert!(worker.attempt("send a mail", ready(())).await);
+            worker
+        });
+        assert_healthy(&health);
+        sleep(secs(7)).await;
+        assert_degraded(&health, "failed to send a mail");
+        sleep(secs(995)).await;
+        assert_degraded(&health, "failed to send a mail");
+        sleep(secs(5)).await;
+        assert_healthy(&health);
+        shutdown.request("a test");
+        assert_eq!(shutdown.run().await.exit_code(), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_failed_attempt_is_logged_once_without_credentials() {
+    let (_subscriber, lines) = subscribe();
+    let (_health, shutdown) = start(|worker| async {
+        worker.attempt("send a mail", refuse()).await;
+        worker.attempt("send a mail", refuse()).await;
+        worker.attempt("send a mail", crash()).await;
+        worker
+    });
+    sleep(secs(5)).await;
+    shutdown.request("a test");
+    let log = read_until(&lines, "shutting down");
+    let line = r#"failed to send a mail worker="mail" error="#;
+    let refused = format!(r#"{line}"refused by smtp://***@relay""#);
+    let panicked = format!(r#"{line}"panicked: cannot parse smtp://***@relay""#);
+    assert_eq!(log.matches(&refused).count(), 2, "{log}");
+    assert_eq!(log.matches(&panicked).count(), 1, "{log}");
+    assert_eq!(log.matches("relay").count(), 3, "{log}");
+    assert_eq!(log.matches("check is degraded").count(), 1, "{log}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_job_degrades_the_node_and_is_not_cancelled() {
+    let journal = Journal::new();
+    let notes = journal.clone();
+    let (health, _shutdown) = start(|worker| async move {
+        if worker.attempt("read the outbox", sleep(secs(95))).await {
+            notes.note("read");
+        }
+        worker
+    });
+    sleep(secs(9)).await;
+    assert_healthy(&health);
+    sleep(secs(3)).await;
+    assert_degraded(&health, "has been trying to read the outbox for over 10s");
+    sleep(secs(85)).await;
+    assert_healthy(&health);
+    assert_eq!(journal.lines(), ["95.0 read"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_job_that_beats_is_healthy() {
+    let (health, _shutdown) = start(|worker| async {
+        let job = async {
+            for _ in 0..100 {
+                sleep(secs(9)).await;
+                worker.beat();
+            }
+        };
+        worker.attempt("import", job).await;
+        worker
+    });
+    for _ in 0..1_000 {
+        sleep(secs(1)).await;
+        assert_healthy(&health);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_ten_timeouts_the_worker_is_hung() {
+    let (_health, shutdown) = start(|worker| async {
+        worker.attempt("read the outbox", pending::<()>()).await;
+        worker
+    });
+    assert!(timeout(secs(99), shutdown.announced()).await.is_err());
+    let reason = timeout(secs(3), shutdown.announced()).await.unwrap();
+    assert_eq!(
+        reason.to_string(),
+        "worker `mail` is hung: it has been trying to read the outbox for 100s"
+    );
+    assert_eq!(shutdown.run().await.exit_code(), 70);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_attempt_has_no_result_and_leaves_one_timeout() {
+    let (health, shutdown) = start(|worker| async move {
+        worker.attempt("send a mail", refuse()).await;
+        for action in ["send a mail", "read the outbox"] {
+            let _ = timeout(secs(20), worker.attempt(action, pending::<()>())).await;
+        }
+        pending().await
+    });
+    sleep(secs(49)).await;
+    assert_degraded(&health, "failed to send a mail");
+    let reason = timeout(secs(3), shutdown.announced()).await.unwrap();
+    assert!(reason.to_string().contains("has not called"), "{reason}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn attempts_may_be_nested_and_joined() {
+    let (health, _shutdown) = start(|worker| async {
+        let batch = async {
+            let mails = [1, 30, 2].map(|time| worker.attempt("send a mail", sleep(secs(time))));
+            assert_eq!(join_all(mails).await, [true; 3]);
+            assert!(!worker.attempt("archive a mail", crash()).await);
+        };
+        assert!(worker.attempt("send a batch", batch).await);
+        worker
+    });
+    sleep(secs(20)).await;
+    assert_degraded(&health, "has been trying to send a mail for over 10s");
+    sleep(secs(20)).await;
+    assert_degraded(&health, "failed to archive a mail");
+}
+
+#[tokio::test]
+async fn attempts_that_end_at_once_do_not_starve_the_runtime() {
+    let (done, mut is_done) = mpsc::channel::<()>(1);
+    let (_health, shutdown) = start(|worker| async move {
+        for _ in 0..10_000 {
+            worker.attempt("poll", ready(())).await;
+        }
+        drop(done);
+        worker
+    });
+    yield_now().await;
+    assert!(!is_done.is_closed());
+    is_done.recv().await;
+    assert!(!shutdown.is_announced());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_lets_a_failing_job_recover_within_the_timeout() {
+    // The worker is asked to stop after 3 s and the drain delay of 5 s.
+    for (failures, exit_code) in [(12, 0), (60, 71)] {
+        let (health, shutdown) = start(|worker| async move {
+            for _ in 0..failures {
+                worker.attempt("send a mail", refuse()).await;
+                sleep(secs(1)).await;
+            }
+            worker.attempt("send a mail", ready(())).await;
+            worker
+        });
+        sleep(secs(3)).await;
+        assert_degraded(&health, "failed to send a mail");
+        shutdown.request("a test");
+        let report = shutdown.run().await;
+        assert_eq!(report.exit_code(), exit_code, "{report}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_drops_an_overdue_job_after_one_timeout() {
+    let (held, mut is_dropped) = mpsc::channel::<()>(1);
+    let (_health, shutdown) = start(|worker| async move {
+        let _held = held;
+        worker.attempt("read the outbox", pending::<()>()).await;
+        worker
+    });
+    sleep(secs(30)).await;
+    shutdown.request("a test");
+    let report = shutdown.run().await;
+    assert_eq!(report.exit_code(), 71, "{report}");
+    // The timeout, and the grace period of the step.
+    assert_eq!(report.steps[0].elapsed, Some(TIMEOUT + secs(1) / 2));
+    let location = "the worker was in an attempt to read the outbox";
+    assert_eq!(report.steps[0].error.as_deref(), Some(location));
+    timeout(secs(1), is_dropped.recv()).await.unwrap();
+}
