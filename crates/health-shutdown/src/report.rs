@@ -12,7 +12,8 @@ use tokio::task::{self, AbortHandle};
 
 use crate::watchdog::Watchdog;
 
-/// The exit code of a shutdown that began because a startup task, a worker or a critical check failed.
+/// The exit code of a shutdown that began because a startup task, a worker or a critical check failed, or because of
+/// [`Shutdown::fail`](crate::Shutdown::fail).
 pub const EXIT_FAILED: u8 = 70;
 /// The exit code of a shutdown in which a step or server failed, or that began because of a panic.
 pub const EXIT_STEP: u8 = 71;
@@ -44,6 +45,8 @@ pub enum Reason {
     Startup(String),
     /// A task or thread of the process panicked.
     Panic(String),
+    /// The service called [`Shutdown::fail`](crate::Shutdown::fail). The text quotes the error.
+    Fatal(String),
 }
 
 impl Reason {
@@ -60,7 +63,8 @@ impl Reason {
             | Self::Worker(text)
             | Self::Server(text)
             | Self::Startup(text)
-            | Self::Panic(text) => *text = health.redact(text),
+            | Self::Panic(text)
+            | Self::Fatal(text) => *text = health.redact(text),
         }
         self
     }
@@ -75,12 +79,13 @@ impl fmt::Display for Reason {
             Self::Critical(text)
             | Self::Worker(text)
             | Self::Server(text)
-            | Self::Startup(text) => f.write_str(text),
+            | Self::Startup(text)
+            | Self::Fatal(text) => f.write_str(text),
         }
     }
 }
 
-/// The failure of a worker, a server or a startup task.
+/// The failure of a worker, a server or a startup task, or a fatal error of the service.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     /// What has failed, such as ``worker `ingest` panicked``. The endpoints serve only this.
@@ -454,13 +459,16 @@ impl ShutdownReport {
     ///
     /// | code | meaning |
     /// |---|---|
-    /// | 70 | a failed start or worker began the shutdown |
+    /// | 70 | a failed start, a failed worker or [`Shutdown::fail`](crate::Shutdown::fail) began the shutdown |
     /// | 124 | the deadline of the whole shutdown passed |
     /// | 71 | a step or server failed, panicked or was aborted, or a panic began the shutdown |
     /// | 70 | a critical failure began the shutdown |
     /// | 0 | otherwise |
     pub fn exit_code(&self) -> u8 {
-        if matches!(self.reason, Reason::Worker(_) | Reason::Startup(_)) {
+        if matches!(
+            self.reason,
+            Reason::Worker(_) | Reason::Startup(_) | Reason::Fatal(_)
+        ) {
             EXIT_FAILED
         } else if self.overran {
             EXIT_DEADLINE
@@ -590,6 +598,7 @@ mod tests {
             (critical(), false, &[Some(Failed)], 71),
             (critical(), true, &[], 124),
             (Reason::Worker("hung".into()), true, &[Some(Failed)], 70),
+            (Reason::Fatal("corrupt".into()), true, &[Some(Failed)], 70),
         ] {
             let report = report(reason, overran, results);
             assert_eq!(report.exit_code(), code, "{report}");

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::integration::{TaskOutput, Worker};
+use health_core::BoxError;
+use health_core::integration::{TaskOutput, Worker, error_chain};
 use health_core::model::Phase;
 use tokio::runtime::Handle;
 
 use crate::error::Error;
-use crate::report::{Reason, ShutdownReport};
+use crate::report::{Failure, Reason, ShutdownReport};
 use crate::run;
 use crate::server::{self, StopSignal};
 use crate::startup;
@@ -270,11 +271,38 @@ impl Shutdown {
     ///
     /// Use it when the service has finished its work, or in a test instead of a signal. `reason` appears in the log
     /// and the report, and clients that may see the details can read it. It does not count as a failure, so the exit
-    /// code is 0 if all steps succeed.
+    /// code is 0 if all steps succeed. After a fatal error, call [`fail`](Self::fail) instead.
     ///
     /// Readiness has failed by the time this returns. It can be called from any thread.
     pub fn request(&self, reason: impl Into<String>) {
         self.inner.begin(Reason::Requested(reason.into()));
+    }
+
+    /// Begins the shutdown because of a fatal error, so that the exit code is 70.
+    ///
+    /// Use it where code cannot return its error, such as in a callback. The error appears in the log and the report,
+    /// without credentials, and the endpoints do not serve it. Like [`request`](Self::request), it asks no guard.
+    ///
+    /// If a shutdown has begun already, its reason and its exit code stay, and the error is only logged.
+    ///
+    /// Readiness has failed by the time this returns. It can be called from any thread.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+    /// # async fn main() -> Result<(), health_shutdown::Error> {
+    /// # let shutdown = health_shutdown::Shutdown::new(&health_core::Health::new())?;
+    /// shutdown.fail("the index is corrupt");
+    /// assert_eq!(shutdown.run().await.exit_code(), 70);
+    /// # Ok(()) }
+    /// ```
+    pub fn fail(&self, error: impl Into<BoxError>) {
+        let failure = Failure {
+            summary: "the service reported a fatal error".to_owned(),
+            error: Some(error_chain(&*error.into())),
+        };
+        self.inner.begin(failure.cause(Reason::Fatal, None));
     }
 
     /// Returns `true` if a shutdown has begun.

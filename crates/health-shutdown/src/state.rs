@@ -162,15 +162,16 @@ impl Inner {
 
     /// Begins the shutdown. Only the first call counts. If a worker has failed already, that failure is the cause.
     pub(crate) fn begin(self: &Arc<Self>, cause: impl Into<Cause>) {
-        let cause = cause.into();
+        let mut cause = cause.into();
         if self.triggered.swap(true, Ordering::AcqRel) {
-            let reason = cause.reason.redact(&self.health);
-            self.log
-                .write(move || tracing::debug!(%reason, "already shutting down"));
+            self.log_later_reason(cause.reason);
             return;
         }
         // A worker whose restart a guard still vetoes has failed first.
-        let mut cause = self.workers.failure.get().cloned().unwrap_or(cause);
+        let mut superseded = None;
+        if let Some(first) = self.workers.failure.get() {
+            superseded = Some(mem::replace(&mut cause, first.clone()).reason);
+        }
         cause.reason = cause.reason.redact(&self.health);
         let reason = cause.reason.clone();
         // Locked until `progress` is set, so that each step is in the report.
@@ -198,6 +199,9 @@ impl Inner {
             transitions.write();
             log_beginning(&reason, drain_delay, deadline, run_called);
         });
+        if let Some(reason @ Reason::Fatal(_)) = superseded {
+            self.log_later_reason(reason);
+        }
         let _ = self.progress.set(Arc::clone(&progress));
         drop(plan);
         self.announced.send_replace(true);
@@ -205,6 +209,19 @@ impl Inner {
         #[cfg(all(feature = "systemd", unix))]
         self.notify_systemd(false);
         self.output.write_termination_log(&progress);
+    }
+
+    /// Logs a reason that does not count, because another one came first.
+    fn log_later_reason(&self, reason: Reason) {
+        let reason = reason.redact(&self.health);
+        self.log.write(move || {
+            // No check and no step reports a fatal error, so this is its only line.
+            if matches!(reason, Reason::Fatal(_)) {
+                tracing::error!(%reason, "already shutting down");
+            } else {
+                tracing::debug!(%reason, "already shutting down");
+            }
+        });
     }
 
     /// Shows the failure of a worker or startup task in its check. If that failure is the reason of the shutdown, with

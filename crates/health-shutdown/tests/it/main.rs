@@ -21,6 +21,7 @@ mod deadlines;
 #[cfg(unix)]
 mod exits;
 mod extension;
+mod fatal;
 mod journal;
 mod lifecycle;
 mod log;
