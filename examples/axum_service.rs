@@ -14,13 +14,16 @@ use axum::{
     routing::{get, post},
 };
 use clap::Parser;
-use health_core::{BoxError, CheckExt, Health, Registration, check_fn_with_state};
+use health_core::{CheckExt, Health, Registration, check_fn_with_state};
 use health_http::{HealthService, axum::RouterExt};
 use health_shutdown::{Phase, Shutdown, Step, Worker};
 use tokio::fs::File;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{self, Receiver, Sender};
+
+/// How long a request waits for room in the queue.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A web service with its health at /health, and a page for people at /health/ui.
 #[derive(Parser)]
@@ -86,25 +89,24 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 }
 
 async fn accept_order(State(orders): State<Sender<String>>, order: String) -> StatusCode {
-    match orders.send(order + "\n").await {
+    match orders.send_timeout(order + "\n", QUEUE_TIMEOUT).await {
         Ok(()) => StatusCode::ACCEPTED,
         Err(_) => StatusCode::SERVICE_UNAVAILABLE,
     }
 }
 
-async fn write_orders(
-    mut worker: Worker,
-    mut queue: Receiver<String>,
-    mut journal: File,
-) -> Result<(), BoxError> {
+async fn write_orders(mut worker: Worker, mut queue: Receiver<String>, mut journal: File) {
     // The loop ends when the server has stopped, and every accepted order is written.
     while let Some(order) = worker.wait(queue.recv()).await {
-        journal.write_all(order.as_bytes()).await?;
-        if queue.is_empty() {
-            journal.flush().await?;
+        let write = async {
+            journal.write_all(order.as_bytes()).await?;
+            Ok(journal.flush().await?)
+        };
+        // Appending is not safe to repeat, so there is no retry.
+        if !worker.attempt("write an order", write).await {
+            tracing::error!(order, "gave up an order");
         }
     }
-    Ok(())
 }
 
 fn journal_exists(path: PathBuf) -> Registration {

@@ -17,10 +17,9 @@ use axum::{Router, routing::get};
 use futures_util::{Stream, StreamExt, stream};
 use health_core::Health;
 use health_http::axum::RouterExt;
-use health_shutdown::{Phase, Shutdown, Step};
+use health_shutdown::{CancellationToken, Phase, Shutdown, Step, TaskTracker};
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
-use tokio_util::task::TaskTracker;
 
 #[derive(Clone)]
 struct App {
@@ -40,11 +39,7 @@ async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
 
     // axum does not wait for upgraded connections, so a step does.
     let sockets = TaskTracker::new();
-    let open = sockets.clone();
-    let wait = Step::new("websockets", |_| async move {
-        open.close();
-        open.wait().await;
-    });
+    let wait = Step::tasks("websockets", CancellationToken::new(), sockets.clone());
     shutdown.add_step(Phase::StopServices, wait)?;
 
     let app = Router::new()

@@ -1,17 +1,19 @@
-//! A queue worker without a server. If the worker hangs, panics or returns early, the process exits with code 70.
+//! A queue worker without a server. A job that fails degrades the node, and a worker that hangs ends the process with
+//! exit code 70.
 //!
-//! This worker hangs in its fifth job.
+//! The second job fails, and the fifth one never ends.
 
 use std::error::Error;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use health_core::Health;
+use health_core::{BoxError, Health};
 use health_shutdown::{Shutdown, Worker};
 use tokio::sync::mpsc::{self, Receiver};
 
-/// How long one job may take. In production, allow more than the longest wait of a client, such as 60 s.
-const JOB_TIMEOUT: Duration = Duration::from_secs(3);
+/// After this time a job degrades the node, and after ten times as long the worker is hung. A real service would
+/// allow about 60 s.
+const JOB_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[tokio::main]
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
@@ -33,20 +35,21 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 async fn ingest(mut worker: Worker, mut queue: Receiver<u32>) {
     // Waiting in `idle` does not count as hanging. It returns `None` when the worker must stop.
     while let Some(Some(job)) = worker.idle(queue.recv()).await {
-        process(job).await;
+        worker.attempt("process a job", process(job)).await;
     }
     // `main` keeps its sender, so the queue never ends by itself. Refuse new jobs, and finish those that were accepted.
     queue.close();
     while let Some(job) = queue.recv().await {
-        worker.beat();
-        process(job).await;
+        worker.attempt("process a job", process(job)).await;
     }
 }
 
-async fn process(job: u32) {
+async fn process(job: u32) -> Result<(), BoxError> {
     tracing::info!("processing job {job}");
-    if job == 5 {
-        std::future::pending::<()>().await;
-    }
     tokio::time::sleep(Duration::from_millis(500)).await;
+    match job {
+        2 => Err("the job is invalid".into()),
+        5 => std::future::pending().await,
+        _ => Ok(()),
+    }
 }

@@ -4,6 +4,8 @@ use std::error::Error;
 use std::path::Path;
 use std::{env, fs};
 
+const WORKERS: &str = "docs/workers.md";
+
 /// How the tested program differs from that of the README.
 const README_CHANGES: [(&str, &str); 3] = [
     (r#""0.0.0.0:8080""#, r#"std::env::var("ADDRESS")?"#),
@@ -11,22 +13,22 @@ const README_CHANGES: [(&str, &str); 3] = [
     ("Router::new()", "service(pool, &shutdown)?"),
 ];
 
-/// How the tested chain of workers differs from that of the guide: its storage can fail.
-const CHAIN_CHANGES: [(&str, &str); 2] = [
-    ("&Shutdown", "&Shutdown, storage: super::Storage"),
-    (
-        "store(job).await",
-        "storage.store(job, || worker.beat()).await",
-    ),
+/// How the tested first worker differs from that of the guide: the test chooses its storage.
+const INGEST_CHANGES: [(&str, &str); 2] = [
+    ("<String>)", "<String>, storage: super::Storage)"),
+    ("store(&job)", "storage.store(&job)"),
 ];
+
+/// How the tested worker in a chain differs from that of the guide: its work takes time.
+const ENRICH_CHANGES: [(&str, &str); 1] = [("job.to_lowercase()", "super::prepare(job).await")];
+
+/// How the tested worker of an outbox differs from that of the guide: its mail server has faults.
+const OUTBOX_CHANGES: [(&str, &str); 1] = [("send(&mail)", "super::send(&mail)")];
 
 /// How the tested consumer of Redis differs from that of the guide: it passes its jobs to the test.
 const CONSUME_CHANGES: [(&str, &str); 2] = [
     ("redis::Client", "redis::Client, jobs: super::Jobs"),
-    (
-        r#"println!("stored {job}")"#,
-        "jobs.send(job).await.unwrap()",
-    ),
+    ("store(&job)", "jobs.send(job.clone())"),
 ];
 
 /// How the tested WebSocket differs from that of the guide: it feeds a worker.
@@ -46,12 +48,15 @@ fn main() -> Result<(), Box<dyn Error>> {
     let readme = block("README.md", "fn main")?;
     write("readme.rs", change(readme, &README_CHANGES)?)?;
     write("clean_up.rs", block("docs/shutdown.md", "fn clean_up")?)?;
-    let chain = block("docs/shutdown.md", "fn spawn_chain")?;
-    write("chain.rs", export(&change(chain, &CHAIN_CHANGES)?))?;
-    let program = block("docs/shutdown.md", "fn ingest")?;
+    let program = block(WORKERS, "fn ingest")?;
     let (_, ingest) = program.split_once("\n}\n").ok_or("no code after `main`")?;
-    write("ingest.rs", export(ingest))?;
-    let consume = block("docs/shutdown.md", "fn consume")?;
+    let ingest = change(first_function(ingest)?, &INGEST_CHANGES)?;
+    write("ingest.rs", export(&ingest))?;
+    let enrich = block(WORKERS, "fn enrich")?;
+    write("enrich.rs", export(&change(enrich, &ENRICH_CHANGES)?))?;
+    let outbox = first_function(&block(WORKERS, "fn deliver")?)?;
+    write("outbox.rs", export(&change(outbox, &OUTBOX_CHANGES)?))?;
+    let consume = first_function(&block(WORKERS, "fn consume")?)?;
     write("consume.rs", export(&change(consume, &CONSUME_CHANGES)?))?;
     let sockets = block("docs/axum.md", "WebSocketUpgrade")?;
     write("sockets.rs", export(&change(sockets, &SOCKET_CHANGES)?))?;
@@ -61,8 +66,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         "after_release.rs",
         block("docs/databases.md", "after_release")?,
     )?;
-    write("adopt.rs", block("docs/shutdown.md", "fn adopt")?)?;
-    let tracker = block("docs/shutdown.md", "TaskTracker")?;
+    write("adopt.rs", block(WORKERS, "fn adopt")?)?;
+    let tracker = block(WORKERS, "TaskTracker")?;
     write("tracker.rs", export(&tracker))?;
     write("cluster_guide.rs", block("docs/cluster.md", "fn main")?)?;
     write(
@@ -86,10 +91,17 @@ fn change(mut code: String, changes: &[(&str, &str)]) -> Result<String, String> 
     Ok(code)
 }
 
-/// Makes the functions of `code` visible outside of the module that includes it.
+/// The code up to the end of its first function. The later ones stand for the user's code.
+fn first_function(code: &str) -> Result<String, String> {
+    let (first, _) = code.split_once("\n}\n").ok_or("no function")?;
+    Ok(format!("{first}\n}}\n"))
+}
+
+/// Makes the items of `code` visible outside of the module that includes it.
 fn export(code: &str) -> String {
-    code.replace("\nfn ", "\npub(super) fn ")
-        .replace("\nasync fn ", "\npub(super) async fn ")
+    code.replace("\nconst ", "\npub(crate) const ")
+        .replace("\nfn ", "\npub(crate) fn ")
+        .replace("\nasync fn ", "\npub(crate) async fn ")
 }
 
 /// The first Rust block of `document` that contains `marker`.

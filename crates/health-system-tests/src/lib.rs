@@ -43,3 +43,7 @@ pub mod readiness_budget {}
 #[doc = include_str!("../../../docs/shutdown.md")]
 #[cfg(doctest)]
 pub mod shutdown {}
+
+#[doc = include_str!("../../../docs/workers.md")]
+#[cfg(doctest)]
+pub mod workers {}

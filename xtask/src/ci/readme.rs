@@ -25,6 +25,7 @@ const GROUPS: &[&[&str]] = &[
         "docs/lag.md",
         "docs/readiness-budget.md",
         "docs/shutdown.md",
+        "docs/workers.md",
     ],
 ];
 /// The address on which the programs listen.

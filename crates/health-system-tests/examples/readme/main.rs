@@ -9,6 +9,7 @@
 )]
 
 mod by_hand;
+mod outbox;
 mod parts;
 mod routes;
 

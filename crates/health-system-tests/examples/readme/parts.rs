@@ -13,11 +13,13 @@ use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::task::JoinHandle;
 use tokio::time::{Duration, sleep};
 
-use chain::{enrich, store};
+use crate::outbox;
 
 /// Longer than the drain delay plus [`WORKER_TIMEOUT`], or plus the default deadline of a step.
 const LONG_SECONDS: u64 = 15;
 const WORKER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of the workers in the guide.
+const GUIDE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 pub(crate) enum Part {
@@ -25,7 +27,7 @@ pub(crate) enum Part {
     Chain,
     /// The same, and the second one needs the database.
     DatabaseChain,
-    /// The same, and the second one hangs.
+    /// The same, and the second one hangs outside of an attempt.
     HungChain,
     /// A task prepares each job for longer than the drain delay, and then passes it to a worker.
     FeedingTasks,
@@ -33,6 +35,8 @@ pub(crate) enum Part {
     UntrackedTasks,
     /// The same, and a sender of the jobs is never dropped.
     KeptSender,
+    /// A worker sends the mails in the table `outbox`.
+    Outbox,
     /// Each job takes long.
     LongJob,
     /// The same, and the job shows its progress.
@@ -47,22 +51,22 @@ pub(crate) enum Part {
     Reload,
 }
 
-/// The code of `docs/shutdown.md`.
-mod chain {
-    include!(concat!(env!("OUT_DIR"), "/chain.rs"));
-}
-
-/// The first worker of `docs/shutdown.md`, and its step for spawned tasks.
+/// The first worker of `docs/workers.md`, and its step for spawned tasks.
 mod guide {
-    use anyhow::Context;
     use health_shutdown::Worker;
-    use tokio::{io::AsyncWriteExt, sync::mpsc};
+    use tokio::sync::mpsc;
+    use tokio::time::{Duration, sleep};
 
     include!(concat!(env!("OUT_DIR"), "/ingest.rs"));
     include!(concat!(env!("OUT_DIR"), "/tracker.rs"));
 }
 
-/// Where a chain stores its jobs.
+/// The worker of `docs/workers.md` that feeds another.
+mod chain {
+    include!(concat!(env!("OUT_DIR"), "/enrich.rs"));
+}
+
+/// Where a worker stores its jobs.
 enum Storage {
     Reliable,
     Database(PgPool),
@@ -70,19 +74,14 @@ enum Storage {
 }
 
 impl Storage {
-    /// Retries after an error of the database, and calls `progress` each time.
-    async fn store(&self, job: String, progress: impl Fn()) {
+    async fn store(&self, job: &str) -> sqlx::Result<()> {
         match self {
             Self::Reliable => {}
-            Self::Database(pool) => {
-                while sqlx::query("SELECT 1").execute(pool).await.is_err() {
-                    progress();
-                    sleep(Duration::from_secs(1)).await;
-                }
-            }
+            Self::Database(pool) => _ = sqlx::query("SELECT 1").execute(pool).await?,
             Self::Hung => pending().await,
         }
         store(job).await;
+        Ok(())
     }
 }
 
@@ -108,18 +107,31 @@ impl Part {
     ) -> Result<Sender<String>, Box<dyn Error>> {
         let (jobs, mut queue) = mpsc::channel(64);
         match self {
-            Self::Chain | Self::DatabaseChain | Self::HungChain => {
-                return Ok(chain::spawn_chain(shutdown, self.storage(pool))?);
+            Self::Chain | Self::DatabaseChain => {
+                spawn_ingest(shutdown, spawn_enrich(shutdown, queue)?, self.storage(pool))?;
+            }
+            Self::HungChain => {
+                let mut queue = spawn_enrich(shutdown, queue)?;
+                shutdown.spawn_worker("store", GUIDE_TIMEOUT, |mut worker| async move {
+                    worker.wait(queue.recv()).await;
+                    pending::<()>().await;
+                })?;
+            }
+            Self::Outbox => {
+                let deliver = |worker| outbox::guide::deliver(worker, pool.clone());
+                shutdown.spawn_worker("outbox", GUIDE_TIMEOUT, deliver)?;
             }
             Self::FeedingTasks | Self::UntrackedTasks => {
                 let tasks = TaskTracker::new();
-                spawn_ingest(shutdown, prepare_in_tasks(queue, tasks.clone()))?;
+                let queue = prepare_in_tasks(queue, tasks.clone());
+                spawn_ingest(shutdown, queue, Storage::Reliable)?;
                 if self == Self::FeedingTasks {
                     guide::wait_for(tasks, shutdown)?;
                 }
             }
             Self::KeptSender => {
-                spawn_ingest(shutdown, prepare_in_tasks(queue, TaskTracker::new()))?;
+                let queue = prepare_in_tasks(queue, TaskTracker::new());
+                spawn_ingest(shutdown, queue, Storage::Reliable)?;
                 std::mem::forget(jobs.clone());
             }
             Self::LongJob | Self::LongJobWithBeats => {
@@ -131,7 +143,7 @@ impl Part {
                             }
                         })
                         .await;
-                        store(job).await;
+                        store(&job).await;
                     }
                 })?;
             }
@@ -164,17 +176,21 @@ impl Part {
             Self::FeedingTasks | Self::UntrackedTasks | Self::KeptSender => {
                 tokio::spawn(async move {
                     let mut prepared = prepare_in_tasks(queue, TaskTracker::new());
-                    while let Some(line) = prepared.recv().await {
-                        println!("{line}");
+                    while let Some(job) = prepared.recv().await {
+                        store(&job).await;
                     }
                 })
             }
             Self::LongJob | Self::LongJobWithBeats => tokio::spawn(async move {
                 while let Some(job) = queue.recv().await {
                     work_long(|| ()).await;
-                    store(job).await;
+                    store(&job).await;
                 }
             }),
+            Self::Outbox => {
+                tokio::spawn(outbox::deliver_by_hand(pool.clone()));
+                return Ok(None);
+            }
             Self::FailingJob => tokio::spawn(async move { drop(queue.recv().await) }),
             Self::SlowFlush => tokio::spawn(flush(queue)),
             Self::Migration => {
@@ -193,25 +209,40 @@ impl Part {
 fn spawn_ingest(
     shutdown: &Shutdown,
     queue: Receiver<String>,
+    storage: Storage,
 ) -> Result<(), health_shutdown::Error> {
-    shutdown.spawn_worker("ingest", Duration::from_secs(60), |worker| async {
-        Ok(guide::ingest(worker, queue).await?)
+    shutdown.spawn_worker("ingest", GUIDE_TIMEOUT, |worker| {
+        guide::ingest(worker, queue, storage)
     })
+}
+
+/// Returns the queue of the enriched jobs.
+fn spawn_enrich(
+    shutdown: &Shutdown,
+    accepted: Receiver<String>,
+) -> Result<Receiver<String>, health_shutdown::Error> {
+    let (enriched, queue) = mpsc::channel(64);
+    shutdown.spawn_worker("enrich", GUIDE_TIMEOUT, |worker| {
+        chain::enrich(worker, accepted, enriched)
+    })?;
+    Ok(queue)
 }
 
 async fn chain_by_hand(mut accepted: Receiver<String>, storage: Storage) {
     let (enriched, mut queue) = mpsc::channel(64);
     tokio::spawn(async move {
         while let Some(job) = accepted.recv().await {
-            let _ = enriched.send(enrich(job).await).await;
+            let _ = enriched.send(prepare(job).await).await;
         }
     });
     while let Some(job) = queue.recv().await {
-        storage.store(job, || ()).await;
+        while storage.store(&job).await.is_err() {
+            sleep(Duration::from_secs(1)).await;
+        }
     }
 }
 
-/// Spawns a task for each job, as a handler would. Returns the queue of the lines that the worker prints.
+/// Spawns a task for each job, as a handler would. Returns the queue of the prepared jobs.
 fn prepare_in_tasks(mut accepted: Receiver<String>, tasks: TaskTracker) -> Receiver<String> {
     let (prepared, queue) = mpsc::channel(64);
     tokio::spawn(async move {
@@ -219,11 +250,21 @@ fn prepare_in_tasks(mut accepted: Receiver<String>, tasks: TaskTracker) -> Recei
             let prepared = prepared.clone();
             tasks.spawn(async move {
                 sleep(Duration::from_secs(8)).await;
-                prepared.send(format!("stored {job}")).await
+                prepared.send(job).await
             });
         }
     });
     queue
+}
+
+async fn prepare(job: String) -> String {
+    sleep(Duration::from_millis(200)).await;
+    job
+}
+
+async fn store(job: &str) {
+    sleep(Duration::from_millis(10)).await;
+    println!("stored {job}");
 }
 
 /// Calls `progress` once a second.
@@ -236,7 +277,7 @@ async fn work_long(progress: impl Fn()) {
 
 async fn migrate() {
     work_long(|| ()).await;
-    store("job".into()).await;
+    store("job").await;
 }
 
 /// Collects the jobs until the server has stopped, and then stores them.
@@ -247,7 +288,7 @@ async fn flush(mut queue: Receiver<String>) {
     }
     work_long(|| ()).await;
     for job in jobs {
-        store(job).await;
+        store(&job).await;
     }
 }
 

@@ -1,4 +1,4 @@
-//! Runs the code of `docs/shutdown.md` for closing a pool, and for tasks that a service already has.
+//! Runs the code of `docs/shutdown.md` for closing a pool, and that of `docs/workers.md` for tasks that a service already has.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -63,4 +63,14 @@ async fn an_adopted_task_is_cancelled_and_a_spawned_one_finishes() {
     let report = shutdown.run().await;
     assert_eq!(report.exit_code(), 0, "{report}");
     assert!(is_sent.load(Ordering::Relaxed));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_recipes_are_accepted_with_the_shortest_deadline_of_a_platform() {
+    let shutdown = Shutdown::builder(&Health::new()).deadline(Duration::from_secs(4));
+    let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
+    adopt(&shutdown).unwrap();
+    tracker::wait_for(health_shutdown::TaskTracker::new(), &shutdown).unwrap();
+    let pool = sqlx::PgPool::connect_lazy("postgres://127.0.0.1:1/none");
+    closing::attach(&shutdown, pool.unwrap());
 }

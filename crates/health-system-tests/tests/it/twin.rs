@@ -74,6 +74,8 @@ const ROWS: &[Row] = {
         ("SIGTERM with untracked tasks that feed a worker", |l| interrupt_jobs(l, "untracked-tasks", 32), (32, 32, Exited(0)), (32, 32, Exited(0)), Fails),
         ("SIGTERM with a sender that is never dropped", |l| interrupt_jobs(l, "kept-sender", 32), (32, 32, Exited(124)), (32, 32, Running), Fails),
         ("a long job that beats", |l| one_job(l, "long-job-with-beats"), (1, 1, Running), (1, 1, Running), Stays),
+        ("every job of a worker fails", refused_mails, (3, 3, Running), (3, 3, Running), Stays),
+        ("one job makes a worker panic", poisoned_mail, (3, 3, Running), (3, 0, Running), Stays),
         ("a handler panics", panic, (1, 0, Running), (1, 0, Running), Stays),
         ("the pool is overloaded", overloaded_pool, (300, 0, Running), (300, 0, Running), Stays),
         ("the password of a busy pool changes", changed_password, (300, 0, Running), (300, 0, Running), Stays),
@@ -102,6 +104,7 @@ const SOAK_ROWS: &[Row] = {
     use scenarios::*;
     &[
         ("a database outage behind a chain of workers", outage_behind_a_chain, (100, 100, Running), (100, 100, Running), Recovers),
+        ("a migration locks a worker's table for 100 s", locked_outbox, (3, 3, Running), (3, 3, Running), Stays),
         ("the last worker of a chain hangs", hang_in_a_chain, (100, 0, Exited(70)), (100, 0, Running), Fails),
         ("CPU load on the runtime", |l| cpu_load(l, "GET /compute"), (6_000, 0, Running), (6_000, 0, Running), MayFail),
         ("CPU load in `spawn_blocking`", |l| cpu_load(l, "GET /compute/blocking"), (6_000, 0, Running), (6_000, 0, Running), Stays),

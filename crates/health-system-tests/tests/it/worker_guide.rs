@@ -1,4 +1,4 @@
-//! Runs the guides' code for workers that get their jobs from a WebSocket, and from a real Redis.
+//! Runs the guides' code for workers that get their jobs from a channel, from a WebSocket, and from a real Redis.
 
 use std::process::Command;
 
@@ -14,6 +14,7 @@ use redis::AsyncTypedCommands;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tokio::time::{Duration, sleep};
 
 use crate::streams::UPGRADE;
@@ -28,6 +29,55 @@ mod consumer {
 
 mod sockets {
     include!(concat!(env!("OUT_DIR"), "/sockets.rs"));
+}
+
+mod first_worker {
+    use health_shutdown::Worker;
+    use tokio::sync::mpsc;
+    use tokio::time::{Duration, sleep};
+
+    include!(concat!(env!("OUT_DIR"), "/ingest.rs"));
+}
+
+/// Refuses the job `bad`, and every job until the outage is over.
+struct Storage {
+    outage: JoinHandle<()>,
+    stored: Jobs,
+}
+
+impl Storage {
+    async fn store(&self, job: &str) -> anyhow::Result<()> {
+        anyhow::ensure!(self.outage.is_finished() && job != "bad", "refused");
+        Ok(self.stored.send(job.to_owned()).await?)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+#[expect(clippy::disallowed_methods, reason = "the task ends by itself")]
+async fn the_first_worker_outlasts_an_outage_and_gives_up_a_bad_job() {
+    let log = Log::up_to(tracing::Level::ERROR);
+    let _capture = log.capture();
+    let shutdown = shutdown_without_delay(&Health::new());
+    let (jobs, queue) = mpsc::channel(3);
+    let (stored, mut results) = mpsc::channel(3);
+    let outage = tokio::spawn(sleep(Duration::from_secs(2)));
+    let storage = Storage { outage, stored };
+    let ingest = |worker| first_worker::ingest(worker, queue, storage);
+    shutdown
+        .spawn_worker("ingest", WORKER_TIMEOUT, ingest)
+        .unwrap();
+    for job in ["first", "bad", "last"] {
+        jobs.send(job.to_owned()).await.unwrap();
+    }
+    for job in ["first", "last"] {
+        assert_eq!(results.recv().await.as_deref(), Some(job));
+    }
+    let given_up = log.lines_with("gave up");
+    assert!(
+        matches!(&given_up[..], [line] if line.contains("bad")),
+        "{given_up:?}"
+    );
+    assert!(!shutdown.is_announced());
 }
 
 fn shutdown_without_delay(health: &Health) -> Shutdown {
@@ -103,8 +153,8 @@ async fn a_consumer_of_redis_loses_no_job_after_a_quiet_period_or_after_the_sign
     let mut producer = producer.await.unwrap();
     let shutdown = shutdown_without_delay(&Health::new());
     let (jobs, mut stored) = mpsc::channel(2);
-    let spawned = shutdown.spawn_worker("consumer", WORKER_TIMEOUT, |worker| async {
-        Ok(consumer::consume(worker, client, jobs).await?)
+    let spawned = shutdown.spawn_worker("consumer", WORKER_TIMEOUT, |worker| {
+        consumer::consume(worker, client, jobs)
     });
     spawned.unwrap();
 
@@ -124,5 +174,5 @@ async fn a_consumer_of_redis_loses_no_job_after_a_quiet_period_or_after_the_sign
     let mut found = producer.lrange("jobs", 0, -1).await.unwrap();
     found.extend(stored.recv().await);
     assert_eq!(found, ["second"]);
-    assert!(!log.text().contains("cannot fetch"), "{}", log.text());
+    assert!(!log.text().contains("failed to"), "{}", log.text());
 }

@@ -137,6 +137,84 @@ pub(super) fn hang_in_a_chain(launcher: &Launcher) -> Traffic {
     Some((service, accepted))
 }
 
+pub(super) fn refused_mails(launcher: &Launcher) -> Traffic {
+    let outbox = Outbox::start(launcher);
+    outbox.execute("INSERT INTO outbox (mail) VALUES ('refused'), ('refused'), ('refused')");
+    outbox.await_output("the mail server refused the mail", 3);
+    // The next claims succeed, and find nothing.
+    sleep(Duration::from_secs(3));
+    let responses = outbox.use_while_degraded("failed to send a mail");
+    outbox.execute("UPDATE outbox SET mail = 'job', due = now()");
+    outbox.recover(responses)
+}
+
+pub(super) fn poisoned_mail(launcher: &Launcher) -> Traffic {
+    let outbox = Outbox::start(launcher);
+    outbox.execute("INSERT INTO outbox (mail) VALUES ('poison')");
+    outbox.await_output("injected", 1);
+    let responses = outbox.use_while_degraded("failed to send a mail");
+    outbox.execute(&format!("DELETE FROM outbox; {THREE_MAILS}"));
+    outbox.recover(responses)
+}
+
+/// The lock outlasts the worker's timeout of 60 s.
+pub(super) fn locked_outbox(launcher: &Launcher) -> Traffic {
+    let outbox = Outbox::start(launcher);
+    let migration = format!("BEGIN; LOCK outbox; {THREE_MAILS}; SELECT pg_sleep(100); COMMIT");
+    let port = outbox.database_port();
+    let responses = std::thread::scope(|scope| {
+        scope.spawn(|| execute(port, &migration));
+        sleep(Duration::from_secs(80));
+        outbox.use_while_degraded("has been trying to claim a mail")
+    });
+    outbox.recover(responses)
+}
+
+const THREE_MAILS: &str = "INSERT INTO outbox (mail) VALUES ('job'), ('job'), ('job')";
+
+/// A service whose worker sends the mails in a table.
+struct Outbox(Service);
+
+impl Outbox {
+    fn start(launcher: &Launcher) -> Self {
+        let guide = include_str!("../../../../../docs/workers.md");
+        let create = guide.lines().find(|line| line.starts_with("CREATE TABLE"));
+        let database = block_on(postgres::start());
+        execute(database.port, create.unwrap());
+        let service = launcher.spawn(Some("outbox"), Some(database)).ready();
+        service.assert_toolkit_is("healthy");
+        Self(service)
+    }
+
+    fn database_port(&self) -> u16 {
+        self.0.database.as_ref().unwrap().port
+    }
+
+    fn execute(&self, sql: &str) {
+        execute(self.database_port(), sql);
+    }
+
+    fn await_output(&self, words: &str, count: usize) {
+        until(words, || self.0.output().matches(words).count() >= count);
+    }
+
+    /// Sends three requests that need the database, and returns the number of complete responses.
+    fn use_while_degraded(&self, reason: &str) -> usize {
+        self.0.assert_toolkit_logs(reason);
+        self.0.assert_toolkit_is("degraded");
+        self.0.load("GET /query", 1, 3)
+    }
+
+    fn recover(self, responses: usize) -> Traffic {
+        self.0.assert_toolkit_is("healthy");
+        Some((self.0, responses))
+    }
+}
+
+fn execute(port: u16, sql: &str) {
+    block_on(async { postgres::client(port).await.batch_execute(sql).await }).unwrap();
+}
+
 /// A leak, or a cache that has reached its size, takes just over 95 % of the container's memory.
 pub(super) fn full_memory(launcher: &Launcher) -> Traffic {
     let service = launcher.start().limit(Cgroup::for_process, 256 << 20)?;

@@ -144,6 +144,14 @@ impl Service {
         }
     }
 
+    /// Waits until `/health` of our service has this status.
+    pub(super) fn assert_toolkit_is(&self, status: &str) {
+        if self.setup == Setup::Toolkit {
+            let body = format!(r#"{{"status":"{status}"}}"#);
+            until(&body, || receive(self.open("GET /health")).contains(&body));
+        }
+    }
+
     /// Sends a request such as `GET /`, and waits until the response begins.
     pub(super) fn open(&self, request: &str) -> TcpStream {
         let stream = send(&self.address, request).unwrap();
