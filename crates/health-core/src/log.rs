@@ -1,11 +1,33 @@
-//! Writes changes to the log.
+//! Writes changes to the log, and passes the log of one thread on to another.
 
 use std::sync::Arc;
 
-use tracing::{debug, error, info, warn};
+use tracing::subscriber::NoSubscriber;
+use tracing::{Dispatch, debug, dispatcher, error, info, warn};
 
 use crate::model::change::{Change, Subject};
 use crate::model::status::{Cause, CheckStatus, NodeStatus, Probe};
+
+/// The subscriber of a thread, for the lines that another thread writes on its behalf.
+#[derive(Debug)]
+pub struct LogTarget(Dispatch);
+
+impl LogTarget {
+    /// Returns the target of the calling thread.
+    pub fn current() -> Self {
+        Self(dispatcher::get_default(Dispatch::clone))
+    }
+
+    /// Calls `write`, and sends its lines to this target.
+    pub fn in_scope(&self, write: impl FnOnce()) {
+        // Setting any subscriber, even the empty one, stops `tracing` from forwarding to `log` in the whole process.
+        if self.0.is::<NoSubscriber>() {
+            write();
+        } else {
+            dispatcher::with_default(&self.0, write);
+        }
+    }
+}
 
 /// Log lines that are not written yet, for a caller that must not wait for a log that blocks.
 #[derive(Debug)]

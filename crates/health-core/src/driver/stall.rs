@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 
 use crate::driver::Shared;
 use crate::health::Health;
-use crate::log::PendingLogs;
+use crate::log::{LogTarget, PendingLogs};
 use crate::model::status::Lifecycle;
 use crate::sync::spawn_thread;
 
@@ -38,9 +38,10 @@ pub fn watch_runtime(health: &Health, runtime: Handle) -> io::Result<()> {
     }
     // The log may block for the same reason as the application.
     let (logs, pending) = sync_channel::<PendingLogs>(MAX_PENDING_LOGS);
+    let log = LogTarget::current();
     spawn_thread("health-stall-log", move || {
         for lines in pending {
-            lines.write();
+            log.in_scope(|| lines.write());
         }
     })?;
     let shared = Arc::downgrade(shared);

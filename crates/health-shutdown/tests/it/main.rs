@@ -25,6 +25,7 @@ mod fatal;
 mod journal;
 mod lifecycle;
 mod log;
+mod log_crate;
 mod panics;
 mod servers;
 mod startup;
