@@ -2,14 +2,15 @@
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actix_web::dev::Service as _;
 use actix_web::{App, HttpResponse, HttpServer, error, rt, web};
 use futures_util::{StreamExt, stream};
-use health_core::Health;
+use health_core::{Health, Probe};
 use health_http::{HealthService, Token, actix::HealthMiddleware};
-use health_shutdown::{Shutdown, ShutdownBuilder};
+use health_shutdown::{ActixServing, Shutdown, ShutdownBuilder};
 use health_testkit::harness::WAIT_LIMIT;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -288,4 +289,35 @@ async fn a_request_that_is_cut_off_gives_exit_code_124() {
     entered.notified().await;
     shutdown.request("a test");
     assert_eq!(shutdown.run().await.exit_code(), 124);
+}
+
+#[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "the test awaits the task")]
+async fn the_future_can_be_stored_and_spawned_and_starts_nothing_before() {
+    struct Application {
+        server: ActixServing,
+    }
+    static HAS_STARTED: AtomicBool = AtomicBool::new(false);
+    let health = Health::new();
+    let shutdown = Shutdown::builder(&health).drain_delay(Duration::ZERO);
+    let shutdown = shutdown.install().unwrap();
+    let endpoints = HealthMiddleware::new(&health);
+    let server = HttpServer::new(move || {
+        HAS_STARTED.store(true, Ordering::Relaxed);
+        App::new().wrap(endpoints.clone())
+    });
+    let server = server.workers(1).bind("127.0.0.1:0").unwrap();
+    let address = server.addrs()[0];
+    let application = Application {
+        server: shutdown.serve_actix(server),
+    };
+    let early = send(address, "GET /readyz", "").await;
+    sleep(Duration::from_millis(200)).await;
+    assert!(!HAS_STARTED.load(Ordering::Relaxed));
+    assert!(!health.verdict(Probe::Ready).passing);
+
+    let task = tokio::spawn(application.server);
+    expect(early, "200 OK").await;
+    shutdown.request("test");
+    assert_eq!(task.await.unwrap().exit_code(), 0);
 }
