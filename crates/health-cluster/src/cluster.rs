@@ -145,8 +145,11 @@ impl Cluster {
     /// Leaves the cluster: asks the jobs to stop, hands over, and removes this member from the list of members. The
     /// check `cluster` is unregistered.
     ///
-    /// Call it only if the node is to keep running, because [`Health::stop`] and a graceful shutdown leave by
-    /// themselves. It waits for the jobs, and then for at most one lease. Cancel safe: the member still leaves.
+    /// It waits for each job to return, at most for the job's timeout, and then for at most one lease. Use it if the
+    /// node is to keep running, or before [`Health::stop`], which also leaves but cancels a running round after 3 s. A
+    /// graceful shutdown needs no such call: it waits for the jobs as far as its deadline allows, and then leaves.
+    ///
+    /// Cancel safe: the member still leaves.
     pub async fn leave(&self) {
         self.shared.context.leave().await;
     }

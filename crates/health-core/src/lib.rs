@@ -39,7 +39,8 @@
 //! - A probe never runs a check or waits for one, so it costs the same with any number of checks.
 //! - A check cannot bring the node down. A run is abandoned at its timeout, and panics are caught (unless you build
 //!   with `panic = "abort"`).
-//! - A change of a check, of readiness or of liveness is logged at once through `tracing`, with its reason. After six
+//! - A change of a check, of readiness or of liveness is logged at once through `tracing`, with its reason. Without a
+//!   subscriber, the lines go to the logger of the crate `log`. After six
 //!   changes in quick succession there is a summary every 10 s instead, which names the present state.
 //! - Messages, details, histories and events are limited in size, and anything that is dropped is counted.
 //! - [Recognizable credentials](HealthBuilder::secret_key) are masked before anything is stored, logged or served.
