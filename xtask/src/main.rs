@@ -8,7 +8,9 @@
 mod ci;
 mod clock;
 mod debian;
+mod example;
 mod fuzz;
+mod guides;
 mod http;
 mod kubernetes;
 mod release;

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use xshell::{Shell, cmd};
+use xshell::Shell;
 
-use super::smoke::{Example, await_ok};
-use crate::workspace;
+use crate::example::{Example, await_ok};
+use crate::guides::{Binary, Projects, blocks};
 
 const README: &str = "README.md";
 /// The documents whose programs are built together. They share the features of their dependencies, which saves a
@@ -32,32 +32,13 @@ const GROUPS: &[&[&str]] = &[
 const ADDRESS: &str = "127.0.0.1:8080";
 /// How long a program may take to become healthy. It gets only the CPU time that the tests leave.
 const TIMEOUT: Duration = Duration::from_mins(5);
-/// The name that the documents give to the checkout of this repository.
-const CHECKOUT: &str = "health";
-
-/// A program of a document, and the lines for its `Cargo.toml`.
-#[derive(Debug, PartialEq, Eq)]
-struct Program<'a> {
-    dependencies: &'a str,
-    code: &'a str,
-}
 
 pub(super) fn run(sh: &Shell) -> Result<()> {
-    // Outside the workspace, like the project of a user.
-    let folder = sh.create_temp_dir()?;
-    let (root, folder) = (sh.current_dir(), folder.path());
-    cmd!(sh, "ln -s {root} {folder}/{CHECKOUT}").run()?;
-    // Reuses the dependencies that the workspace has built with the same features.
-    let target = workspace::target(sh)?;
+    let projects = Projects::new(sh)?;
     let mut tested = String::new();
     for documents in GROUPS {
-        let projects = create_workspace(sh, folder, documents)?;
-        cmd!(sh, "cargo build --manifest-path {folder}/Cargo.toml")
-            .env("CARGO_TARGET_DIR", &target)
-            .env("CARGO_PROFILE_DEV_DEBUG", "0")
-            .run()?;
-        for (name, code) in projects {
-            run_program(sh, &target.join("debug").join(name), &code)?;
+        for Binary { path, code } in projects.build(sh, documents)? {
+            run_program(sh, &path, &code)?;
             tested += &code;
         }
     }
@@ -68,35 +49,6 @@ pub(super) fn run(sh: &Shell) -> Result<()> {
         );
     }
     Ok(())
-}
-
-/// Makes `folder` a workspace with a project for each program. Returns the name and the code of each.
-fn create_workspace(
-    sh: &Shell,
-    folder: &Path,
-    documents: &[&str],
-) -> Result<Vec<(String, String)>> {
-    let mut projects = Vec::new();
-    for document in documents {
-        let text = sh.read_file(document)?;
-        let programs = programs(&text);
-        ensure!(!programs.is_empty(), "{document} has no program");
-        for (number, Program { dependencies, code }) in (1..).zip(programs) {
-            let name = format!("{}-{number}", document.replace(['/', '.'], "-"));
-            let manifest =
-                format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n{dependencies}");
-            sh.write_file(folder.join(&name).join("Cargo.toml"), manifest)?;
-            sh.write_file(folder.join(&name).join("src/main.rs"), code)?;
-            projects.push((name, code.to_owned()));
-        }
-    }
-    let members: Vec<_> = projects.iter().map(|(name, _)| name).collect();
-    let manifest =
-        format!("[workspace]\nresolver = \"3\"\nmembers = {members:?}\nexclude = [{CHECKOUT:?}]");
-    sh.write_file(folder.join("Cargo.toml"), manifest)?;
-    // The tested versions, so that a new release of a dependency cannot break CI.
-    sh.copy_file("Cargo.lock", folder)?;
-    Ok(projects)
 }
 
 fn run_program(sh: &Shell, binary: &Path, code: &str) -> Result<()> {
@@ -112,22 +64,6 @@ fn run_program(sh: &Shell, binary: &Path, code: &str) -> Result<()> {
     await_ok(ADDRESS, path, TIMEOUT)
 }
 
-/// The Rust blocks with a `main`, each with the last TOML block above it.
-fn programs(text: &str) -> Vec<Program<'_>> {
-    let mut dependencies = "";
-    let mut found = Vec::new();
-    for (language, code) in blocks(text) {
-        match language {
-            "toml" => dependencies = code,
-            "rust" | "rust,no_run" if code.contains("fn main()") => {
-                found.push(Program { dependencies, code });
-            }
-            _ => {}
-        }
-    }
-    found
-}
-
 /// Whether the lines of `excerpt` follow each other in `code`, whatever their indentation.
 fn quotes(excerpt: &str, code: &str) -> bool {
     let unindent = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
@@ -138,29 +74,9 @@ fn rust_blocks(text: &str) -> impl Iterator<Item = &str> {
     blocks(text).filter_map(|(language, code)| language.starts_with("rust").then_some(code))
 }
 
-/// The fenced blocks with their languages.
-fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    let parts = text.split("\n```").skip(1).step_by(2);
-    parts.filter_map(|block| block.split_once('\n'))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_program_has_the_dependencies_above_it() {
-        let text = "# A\n\n```toml\n[dependencies]\n```\ntext\n```rust\nfn main() {0}\n```\n\
-                    ```sh\nfn main()\n```\n```rust\nlet part = 1;\n```\n```rust,no_run\nfn main() {1}\n```\n";
-        let program = |code| Program {
-            dependencies: "[dependencies]",
-            code,
-        };
-        assert_eq!(
-            programs(text),
-            [program("fn main() {0}"), program("fn main() {1}")]
-        );
-    }
 
     #[test]
     fn an_excerpt_may_differ_only_in_its_indentation() {

@@ -1,0 +1,124 @@
+//! Builds the programs of the README and the guides as new projects, each with the dependencies above it.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use xshell::{Shell, TempDir, cmd};
+
+use crate::workspace;
+
+/// The name that the documents give to the checkout of this repository.
+const CHECKOUT: &str = "health";
+
+/// A program of a document, and the lines for its `Cargo.toml`.
+#[derive(Debug, PartialEq, Eq)]
+struct Program<'a> {
+    dependencies: &'a str,
+    code: &'a str,
+}
+
+/// A program that has been built, and its source code.
+pub(crate) struct Binary {
+    pub(crate) path: PathBuf,
+    pub(crate) code: String,
+}
+
+/// A temporary folder for the projects. It is outside the workspace, like the project of a user.
+pub(crate) struct Projects(TempDir);
+
+impl Projects {
+    pub(crate) fn new(sh: &Shell) -> Result<Self> {
+        let folder = sh.create_temp_dir()?;
+        let root = sh.current_dir();
+        let checkout = folder.path().join(CHECKOUT);
+        cmd!(sh, "ln -s {root} {checkout}").run()?;
+        Ok(Self(folder))
+    }
+
+    /// Builds the programs of `documents` together.
+    pub(crate) fn build(&self, sh: &Shell, documents: &[&str]) -> Result<Vec<Binary>> {
+        let folder = self.0.path();
+        let projects = create_workspace(sh, folder, documents)?;
+        // Reuses the dependencies that the workspace has built with the same features.
+        let target = workspace::target(sh)?;
+        cmd!(sh, "cargo build --manifest-path {folder}/Cargo.toml")
+            .env("CARGO_TARGET_DIR", &target)
+            .env("CARGO_PROFILE_DEV_DEBUG", "0")
+            .run()?;
+        let binaries = projects.into_iter().map(|(name, code)| Binary {
+            path: target.join("debug").join(name),
+            code,
+        });
+        Ok(binaries.collect())
+    }
+}
+
+/// Makes `folder` a workspace with a project for each program. Returns the name and the code of each.
+fn create_workspace(
+    sh: &Shell,
+    folder: &Path,
+    documents: &[&str],
+) -> Result<Vec<(String, String)>> {
+    let mut projects = Vec::new();
+    for document in documents {
+        let text = sh.read_file(document)?;
+        let programs = programs(&text);
+        ensure!(!programs.is_empty(), "{document} has no program");
+        for (number, Program { dependencies, code }) in (1..).zip(programs) {
+            let name = format!("{}-{number}", document.replace(['/', '.'], "-"));
+            let manifest =
+                format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n{dependencies}");
+            sh.write_file(folder.join(&name).join("Cargo.toml"), manifest)?;
+            sh.write_file(folder.join(&name).join("src/main.rs"), code)?;
+            projects.push((name, code.to_owned()));
+        }
+    }
+    let members: Vec<_> = projects.iter().map(|(name, _)| name).collect();
+    let manifest =
+        format!("[workspace]\nresolver = \"3\"\nmembers = {members:?}\nexclude = [{CHECKOUT:?}]");
+    sh.write_file(folder.join("Cargo.toml"), manifest)?;
+    // The tested versions, so that a new release of a dependency cannot break CI.
+    sh.copy_file("Cargo.lock", folder)?;
+    Ok(projects)
+}
+
+/// The Rust blocks with a `main`, each with the last TOML block above it.
+fn programs(text: &str) -> Vec<Program<'_>> {
+    let mut dependencies = "";
+    let mut found = Vec::new();
+    for (language, code) in blocks(text) {
+        match language {
+            "toml" => dependencies = code,
+            "rust" | "rust,no_run" if code.contains("fn main()") => {
+                found.push(Program { dependencies, code });
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+/// The fenced blocks with their languages.
+pub(crate) fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    let parts = text.split("\n```").skip(1).step_by(2);
+    parts.filter_map(|block| block.split_once('\n'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_has_the_dependencies_above_it() {
+        let text = "# A\n\n```toml\n[dependencies]\n```\ntext\n```rust\nfn main() {0}\n```\n\
+                    ```sh\nfn main()\n```\n```rust\nlet part = 1;\n```\n```rust,no_run\nfn main() {1}\n```\n";
+        let program = |code| Program {
+            dependencies: "[dependencies]",
+            code,
+        };
+        assert_eq!(
+            programs(text),
+            [program("fn main() {0}"), program("fn main() {1}")]
+        );
+    }
+}
