@@ -3,6 +3,7 @@
 //! Toolchains and build results are kept in the folder `release-check` of the target folder.
 
 mod requirements;
+mod rocket;
 mod toolchain;
 mod versions;
 
@@ -39,6 +40,8 @@ enum Step {
     Features,
     /// The crates and the default tests compile for macOS and Windows
     Targets,
+    /// The guide's program for Rocket loses no request when it gets SIGTERM under load
+    Rocket,
 }
 
 /// Runs the steps, and stops at the first failure.
@@ -62,6 +65,7 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
             Step::Newest => versions::check_newest(sh, home, &crates),
             Step::Features => check_features(sh),
             Step::Targets => check_targets(sh, home, &crates),
+            Step::Rocket => rocket::run(sh),
         }?;
         println!("-- {name}: ok after {}", clock::display(start.elapsed()));
     }
@@ -131,12 +135,15 @@ fn package_flags(crates: &[Package]) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 mod tests {
-    use super::Step::{Features, Newest, Oldest, Package, Targets};
+    use super::Step::{Features, Newest, Oldest, Package, Rocket, Targets};
     use super::select;
 
     #[test]
     fn no_step_checks_stale_packages() {
-        assert_eq!(select(&[]), [Package, Oldest, Newest, Features, Targets]);
+        assert_eq!(
+            select(&[]),
+            [Package, Oldest, Newest, Features, Targets, Rocket]
+        );
         assert_eq!(select(&[Targets, Oldest]), [Package, Oldest, Targets]);
         assert_eq!(select(&[Targets, Features]), [Features, Targets]);
     }

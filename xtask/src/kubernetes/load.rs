@@ -1,20 +1,16 @@
 //! Sends requests to a Service, and counts those that are lost.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
-use crate::http::Client;
+use crate::http::{Client, Requests};
 
 /// Stands in for the application's routes: it responds with 200 for as long as the server runs.
 pub(super) const PATH: &str = "/live";
-
-/// The result of each request.
-pub(super) struct Requests(Vec<Result<()>>);
 
 /// Runs `action` under load. Four clients keep their connections alive, and four connect for each request.
 pub(super) fn during(service: SocketAddr, action: impl FnOnce() -> Result<()>) -> Result<Requests> {
@@ -37,37 +33,4 @@ pub(super) fn during(service: SocketAddr, action: impl FnOnce() -> Result<()>) -
         action()
     })?;
     Ok(Requests(received.iter().collect()))
-}
-
-impl Requests {
-    pub(super) fn expect_no_loss(&self) -> Result<()> {
-        println!("{self}");
-        ensure!(
-            !self.0.is_empty() && self.0.iter().all(Result::is_ok),
-            "{self}"
-        );
-        Ok(())
-    }
-
-    pub(super) fn expect_loss(&self) -> Result<()> {
-        println!("{self}");
-        ensure!(
-            self.0.iter().any(Result::is_err),
-            "the control lost nothing"
-        );
-        Ok(())
-    }
-}
-
-impl fmt::Display for Requests {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let lost: Vec<_> = self
-            .0
-            .iter()
-            .filter_map(|result| result.as_ref().err())
-            .collect();
-        write!(f, "lost {} of {} requests", lost.len(), self.0.len())?;
-        lost.first()
-            .map_or(Ok(()), |err| write!(f, "; first: {err}"))
-    }
 }
