@@ -113,7 +113,8 @@ impl Job {
     ///
     /// The job has failed if it returns before the handover, even with `Ok`, or if it panics or hangs. It restarts after
     /// a backoff of half a lease, which doubles up to four leases (7.5 s to 60 s by default). The check `cluster` is
-    /// degraded on all members until the term ends, or the job has run for its timeout plus a minute.
+    /// degraded on all members until the term ends, or the job has run for its timeout plus a minute and no attempt is
+    /// failing or overdue.
     ///
     /// A periodic job that becomes an endless one needs a new name, or its last failure may keep being reported.
     ///

@@ -289,6 +289,12 @@ impl JobPublisher<'_> {
         });
     }
 
+    pub(super) fn has_worker_problem(self) -> bool {
+        let jobs = self.context.jobs();
+        let job = jobs.get(self.name);
+        job.is_some_and(|job| job.worker_problem.is_some())
+    }
+
     /// Shows what fails in the worker of an endless job, or that nothing does.
     fn set_worker_problem(self, what: Option<&str>) {
         self.update(|job| job.worker_problem = what.map(|what| self.here(what)));

@@ -17,8 +17,9 @@ use super::runner::Runner;
 use super::schedule::Ending;
 
 const STARTUP_POLL: Duration = Duration::from_millis(50);
-/// An endless job has recovered when it has run this much longer than its timeout.
+/// An endless job has recovered when it has run this much longer than its timeout, and nothing fails in its worker.
 const RECOVERY: Duration = Duration::from_secs(60);
+const RECOVERY_POLL: Duration = Duration::from_secs(1);
 
 /// Runs `job` until the membership ends.
 pub(crate) async fn run(context: Arc<Context>, job: Job) {
@@ -66,6 +67,10 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, 
         let working = context.leadership.begin_work(epoch).await?;
         let recover = async {
             sleep(recovery).await;
+            // An attempt that hangs outlasts this time.
+            while publisher.has_worker_problem() {
+                sleep(RECOVERY_POLL).await;
+            }
             backoff = lease / 2;
             // During a handover, the problem may be that the job is delaying it.
             if context.term_state(epoch) == TermState::Leading {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore, Worker};
-use health_core::{BoxError, ReporterSpec};
+use health_core::BoxError;
 use tokio::time::sleep;
 
 use super::faulty_store::{Fault, FaultyStore};
@@ -97,6 +97,8 @@ async fn an_overdue_attempt_keeps_running_and_restarts_the_job_after_ten_timeout
     let restart = "made no progress for 3m while trying to read the outbox on `a`";
     assert_degraded(&health, restart);
     assert!(!check.message().contains("has been trying"), "{check:?}");
+    sleep(TIMEOUT * 8).await;
+    assert_degraded(&health, restart);
     assert_eq!(starts.load(Ordering::Relaxed), 2);
 }
 
@@ -115,11 +117,14 @@ async fn a_failing_attempt_and_a_restart_do_not_erase_each_other() {
     let check = health.check_state("cluster").unwrap();
     assert!(!check.message().contains(FAILED), "{check:?}");
 
-    // The job recovers from its restart meanwhile.
+    // The job has not recovered from its restart while its attempts fail.
     relay.set_working(false);
     sleep(TIMEOUT * 10).await;
-    let check = health.check_state("cluster").unwrap();
-    assert_eq!(check.message(), format!("the job `mail` {FAILED}"));
+    assert_degraded(&health, restart);
+    assert_degraded(&health, FAILED);
+    relay.set_working(true);
+    sleep(LEASE * 2).await;
+    assert_healthy(&health);
 }
 
 #[tokio::test(start_paused = true)]
@@ -197,28 +202,4 @@ async fn a_failure_ends_with_the_term_that_had_it() {
     sleep(LEASE * 3 / 2).await;
     let check = health.check_state("cluster").unwrap();
     assert!(!check.message().contains(FAILED), "{check:?}");
-}
-
-/// The check of a worker of `health-shutdown` has these options.
-#[tokio::test(start_paused = true)]
-async fn degraded_workers_cause_no_incident_and_no_handover() {
-    let store = MemoryStore::new();
-    let mut members = Vec::new();
-    for name in ["a", "b", "c", "d"] {
-        let (health, cluster) = join(name, &store).await;
-        let worker = health.register_reporter(ReporterSpec::new("ingest").critical().live());
-        let worker = worker.unwrap();
-        worker.set_healthy();
-        add_sender(&cluster, false).set_working(true);
-        members.push((cluster, worker));
-        sleep(LEASE).await;
-    }
-    let (leader, _) = &members[0];
-    let epoch = wait_for_leadership(leader).await;
-    for (_, worker) in &members[..3] {
-        worker.set_degraded("failed to store a job");
-    }
-    sleep(LEASE * 50).await;
-    assert_eq!(leader.epoch(), Some(epoch));
-    assert_eq!(leader.state().incidents, []);
 }

@@ -1,6 +1,7 @@
 //! What happens to a cluster in production. The replicas are processes of `cluster_node`, seen from outside.
 
 mod bad_rounds;
+mod failing_jobs;
 mod guide;
 mod incidents;
 #[allow(
