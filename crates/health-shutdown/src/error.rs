@@ -54,7 +54,7 @@ pub enum Error {
     #[error("cannot add a step: the shutdown has already reached the phase `{0}`")]
     TooLate(Phase),
     /// The timeout of this worker is zero.
-    #[error("the timeout of worker `{0}` is zero; allow the time that its longest job takes")]
+    #[error("the timeout of worker `{0}` is zero; allow the time that a job may take")]
     ZeroTimeout(String),
     /// The node already has a shutdown.
     #[error("this node already has a `Shutdown`; clone that one instead of installing another")]

@@ -181,10 +181,14 @@ impl Worker {
     ///
     /// A degraded worker fails no probe. Its check is updated every tenth of the timeout, but at least once a second,
     /// and shows the latest result of each action. In an endless job of a cluster, that check is `cluster`. With the
-    /// option `on_panic` of `health-shutdown`, a panic ends a worker and its service, but not a job of a cluster.
+    /// option `on_panic` of `health-shutdown`, a panic ends the worker and the service. That option does not apply to the
+    /// jobs of a cluster.
     ///
     /// This method neither retries nor cancels the job. A shutdown, a handover or a lost lease drops it with the rest
-    /// of the worker. Attempts may be nested or joined, and the start and the end of each one count as a beat.
+    /// of the worker. The start and the end of an attempt count as beats. Call [`wait`](Self::wait) and
+    /// [`idle`](Self::idle) between attempts, because they cannot borrow the worker during one.
+    ///
+    /// Attempts may be nested, or joined over a batch. The check then shows the result of the one that ends last.
     ///
     /// # Cancel safety
     ///

@@ -196,7 +196,7 @@ async fn a_long_wait_before_the_stop_leaves_the_whole_timeout_for_an_untracked_t
 
 #[tokio::test(start_paused = true)]
 async fn a_kept_sender_loses_no_job_and_is_named_in_the_report() {
-    for (timeout, exit_code, words) in [(60, 124, "aborted"), (2, 71, "is hung")] {
+    for (timeout, exit_code, words) in [(60, 124, "aborted"), (2, 71, "is hung: it must stop")] {
         let shutdown = running().1.install().unwrap();
         let (jobs, journal) = spawn_receiver(&shutdown, timeout);
         shutdown.request("a test");

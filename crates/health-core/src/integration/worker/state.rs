@@ -44,9 +44,9 @@ pub enum WorkerLocation {
 impl fmt::Display for WorkerLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Wait => {
-                f.write_str("in `wait`, for example on an empty channel that still had a sender")
-            }
+            Self::Wait => f.write_str(
+                "in `wait`, for example on a channel that still had a sender or was full",
+            ),
             Self::Attempt(action) => write!(f, "in an attempt to {action}"),
             Self::Job => f.write_str("in a job"),
         }
