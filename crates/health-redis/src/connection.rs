@@ -9,10 +9,10 @@ use health_checks::server::{
 };
 use health_checks::tls::Tls;
 use redis::aio::{ConnectionLike, ConnectionManager, MultiplexedConnection};
-use redis::{Client, Cmd, FromRedisValue, RedisResult, Value};
+use redis::{Client, Cmd, FromRedisValue, RedisError, RedisResult, Value};
 
 use crate::connector::{Connection, Connector, Node};
-use crate::error::server_error;
+use crate::error::{multiplexed_error, server_error};
 #[cfg(feature = "deadpool")]
 use crate::pool::SharedPool;
 
@@ -47,6 +47,7 @@ enum Source {
     Shared {
         /// Sends a command on the connection.
         send: Box<dyn Fn(Cmd) -> QueryFuture<RedisResult<Value>> + Send + Sync>,
+        convert_error: fn(RedisError) -> ServerError,
         in_flight: InFlight<RedisResult<Value>>,
     },
     Dedicated(Dedicated),
@@ -69,13 +70,13 @@ struct Redirect {
 
 impl From<ConnectionManager> for ConnectionSource {
     fn from(connection: ConnectionManager) -> Self {
-        Self::shared(connection)
+        Self::shared(connection, server_error)
     }
 }
 
 impl From<MultiplexedConnection> for ConnectionSource {
     fn from(connection: MultiplexedConnection) -> Self {
-        Self::shared(connection)
+        Self::shared(connection, multiplexed_error)
     }
 }
 
@@ -136,12 +137,16 @@ impl ConnectionSource {
         }))
     }
 
-    fn shared(connection: impl ConnectionLike + Clone + Send + Sync + 'static) -> Self {
+    fn shared(
+        connection: impl ConnectionLike + Clone + Send + Sync + 'static,
+        convert_error: fn(RedisError) -> ServerError,
+    ) -> Self {
         Self(Source::Shared {
             send: Box::new(move |command| {
                 let mut connection = connection.clone();
                 Box::pin(async move { connection.req_packed_command(&command).await })
             }),
+            convert_error,
             in_flight: InFlight::default(),
         })
     }
@@ -163,21 +168,26 @@ impl ConnectionSource {
     }
 
     async fn send<T: FromRedisValue>(&self, command: &Cmd) -> Result<(T, f64), ServerError> {
-        let answer = match &self.0 {
+        let (answer, latency_ms) = match &self.0 {
             #[cfg(feature = "deadpool")]
             Source::Pool(pool) => {
                 // Dropped before the answer, the connection goes back to the pool, which sends a
                 // `PING` before it is used again. The client discards the late answer.
                 let mut connection = pool.acquire().await?;
-                timed(connection.req_packed_command(command)).await
+                let response = timed(connection.req_packed_command(command)).await;
+                response.map_err(server_error)?
             }
-            Source::Shared { send, in_flight } => {
+            Source::Shared {
+                send,
+                convert_error,
+                in_flight,
+            } => {
                 in_flight.wait().await;
-                timed(in_flight.run(send(command.clone()))).await
+                let response = timed(in_flight.run(send(command.clone()))).await;
+                response.map_err(convert_error)?
             }
-            Source::Dedicated(dedicated) => Ok(dedicated.send(command).await?),
+            Source::Dedicated(dedicated) => dedicated.send(command).await?,
         };
-        let (answer, latency_ms) = answer.map_err(server_error)?;
         let answer = answer.extract_error().map_err(server_error)?;
         let answer = T::from_redis_value(answer).map_err(|error| server_error(error.into()))?;
         Ok((answer, latency_ms))
@@ -357,6 +367,7 @@ mod tests {
                     Ok(Value::BulkString(INFO.into()))
                 })
             }),
+            convert_error: server_error,
             in_flight: InFlight::default(),
         });
         let source = crate::lag::RedisPrimary::new(connection, 0);

@@ -25,6 +25,17 @@ pub(crate) fn server_error(error: RedisError) -> ServerError {
     ServerError::new(kind).quoting(without_arguments(&error.to_string()))
 }
 
+/// Converts an error of the service's `MultiplexedConnection`, and adds the remedy if the connection is closed.
+pub(crate) fn multiplexed_error(error: RedisError) -> ServerError {
+    let words = error.to_string();
+    match server_error(error) {
+        error if *error.kind() == ErrorKind::Ended => error.quoting(format_args!(
+            "{words}; a `MultiplexedConnection` never reconnects, so use a `ConnectionManager`"
+        )),
+        error => error,
+    }
+}
+
 fn error_reply(code: &str, words: &str) -> ServerError {
     let words = without_arguments(words);
     let kind = match code {

@@ -42,8 +42,18 @@ impl Executor for SharedClient {
         let sql = sql.to_owned();
         let query = Box::pin(async move { simple_query(&client, &sql).await });
         let result = within(deadline, Stage::Query, self.in_flight.run(query)).await?;
-        result.map_err(server_error)
+        result.map_err(shared_client_error)
     }
+}
+
+/// Converts an error of the service's client, and adds the remedy if the client is closed.
+fn shared_client_error(error: tokio_postgres::Error) -> ServerError {
+    if !error.is_closed() {
+        return server_error(error);
+    }
+    ServerError::new(ErrorKind::Ended).quoting(
+        "a `tokio_postgres::Client` never reconnects, so use a pool or `ConnectionSource::connect`",
+    )
 }
 
 /// Sends `sql` with the simple protocol, and measures its latency.

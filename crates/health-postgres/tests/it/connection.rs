@@ -10,7 +10,7 @@ use health_lag::LagSource as _;
 use health_postgres::lag::PostgresPrimary;
 use health_postgres::{ConnectionSource, PostgresCheck};
 use health_testkit::assertions::{assert_failed_with, failed_with};
-use health_testkit::harness::{Monitored, WAIT_LIMIT, result};
+use health_testkit::harness::{Monitored, WAIT_LIMIT, result, until_async};
 use health_testkit::outage::{
     full_pools_survive_a_changed_password, only_an_outage_fails_full_pools, suspend_until_timeout,
 };
@@ -91,6 +91,7 @@ async fn client_to_a_server_that_hangs(server: &Server) {
     for _ in 0..3 {
         let state = check.run_now().await;
         assert_eq!(state.cause(), Cause::Timeout);
+        assert!(!state.message().contains("reconnects"), "{state:?}");
         runs_before = state.runs();
     }
     server.resume();
@@ -383,6 +384,44 @@ async fn killed(server: &mut Server) {
     // A client does not reconnect.
     assert_failed_with(&*client.run_now().await, ended);
     client.stop().await;
+}
+
+#[tokio::test]
+async fn a_closed_client_is_said_to_never_reconnect() {
+    let server = postgres::start().await;
+    let admin = postgres::admin(server.port).await;
+    let client = postgres::client(server.port).await;
+    let sql = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'";
+    run(&admin, sql).await;
+    until_async("a closed client", || client.is_closed()).await;
+    let message = "postgres closed the connection: \
+        a `tokio_postgres::Client` never reconnects, so use a pool or `ConnectionSource::connect`";
+    let state = result(PostgresCheck::new(client.clone())).await;
+    assert_eq!(state.message(), message);
+    let error = PostgresPrimary::new(client, 0).poll().await.unwrap_err();
+    assert_eq!(error.message(), message);
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn a_closed_connection_that_reconnects_gets_no_advice() {
+    let mut server = postgres::start().await;
+    let checks = [
+        PostgresCheck::new(deadpool(&address("app", server.port), 1)),
+        connect(server.port),
+    ];
+    let cx = CheckContext::for_test(WAIT_LIMIT);
+    for check in &checks {
+        assert_eq!(check.check(&cx).await.message(), "postgres responds");
+    }
+    // The runtime has one thread, so each client notices the end only during its next query.
+    server.kill();
+    let [pooled, dedicated] = &checks;
+    let (pooled, dedicated) = tokio::join!(pooled.check(&cx), dedicated.check(&cx));
+    assert_eq!(pooled.message(), "postgres closed the connection");
+    assert!(!dedicated.message().contains("reconnects"), "{dedicated:?}");
+    server.restart();
+    postgres::end(server);
 }
 
 /// A missing `sslrootcert` gives the same error, so the message must not blame the server.

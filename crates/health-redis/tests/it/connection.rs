@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use health_checks::distributed::KeyValueCheck;
-use health_core::{CheckExt, CheckState, CheckStatus, Registration, model::Cause};
+use health_core::{
+    Check, CheckContext, CheckExt, CheckState, CheckStatus, Registration, model::Cause,
+};
 use health_redis::lag::RedisPrimary;
-use health_redis::{RedisCheck, RedisKeyValue};
+use health_redis::{ConnectionSource, RedisCheck, RedisKeyValue};
 use health_testkit::assertions::{SECRET, assert_run_unhealthy, assert_unhealthy};
-use health_testkit::harness::{Monitored, result};
+use health_testkit::harness::{Monitored, WAIT_LIMIT, result};
 use health_testkit::lag::as_check;
 use health_testkit::outage::{
     full_pools_survive_a_changed_password, only_an_outage_fails_full_pools,
@@ -40,6 +42,71 @@ async fn an_idle_connection_that_was_closed_is_replaced_within_the_next_run() {
     let state = monitored.run_now().await;
     assert!(state.is_healthy(), "{state:?}");
     monitored.stop().await;
+}
+
+/// A check, a lag source and an adapter on the same connection.
+fn watch_each_user(connection: impl Into<ConnectionSource> + Clone) -> [Monitored; 3] {
+    [
+        RedisCheck::new(connection.clone()).into(),
+        as_check(RedisPrimary::new(connection.clone(), 0)),
+        KeyValueCheck::new(RedisKeyValue::new(connection)).into(),
+    ]
+    .map(|check: Registration| Monitored::start(check.thresholds(1, 1)))
+}
+
+#[tokio::test]
+async fn a_closed_multiplexed_connection_is_said_to_never_reconnect() {
+    let mut server = start(&[]);
+    let checks = watch_each_user(connection(&server).await);
+    server.kill();
+    server.restart();
+    let message = "redis closed the connection: broken pipe; \
+        a `MultiplexedConnection` never reconnects, so use a `ConnectionManager`";
+    for check in checks {
+        // The first error may be that of the socket.
+        check.run_now().await;
+        assert_unhealthy(&*check.run_now().await, message);
+        check.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_timeout_of_a_multiplexed_connection_gets_no_advice() {
+    let server = start(&[]);
+    let client = Client::open(url(&server)).unwrap();
+    // By default it waits 500 ms for a response.
+    let connection = client.get_multiplexed_async_connection().await.unwrap();
+    let check = Monitored::start(RedisCheck::new(connection).thresholds(1, 1));
+    server.suspend();
+    assert_eq!(
+        check.run_now().await.message(),
+        "redis did not respond to the query in time: timed out"
+    );
+    server.resume();
+    check.run_until("recovery", CheckState::is_healthy).await;
+    check.stop().await;
+}
+
+#[tokio::test]
+async fn a_closed_connection_that_reconnects_gets_no_advice() {
+    let server = start(&[]);
+    let mut admin = connection(&server).await;
+    let client = Client::open(url(&server)).unwrap();
+    let manager = client.get_connection_manager().await.unwrap();
+    let sources: [ConnectionSource; 3] = [manager.into(), pool(&server, 1).into(), client.into()];
+    let cx = CheckContext::for_test(WAIT_LIMIT);
+    let mut messages = Vec::new();
+    for check in sources.map(RedisCheck::new) {
+        assert_eq!(check.check(&cx).await.message(), "redis responds");
+        // The server closes the open connection, and each new one.
+        let () = execute(&mut admin, "CONFIG SET maxclients 1").await;
+        let _: u64 = execute(&mut admin, "CLIENT KILL TYPE normal").await;
+        messages.push(check.check(&cx).await.message().to_owned());
+        let () = execute(&mut admin, "CONFIG SET maxclients 10").await;
+    }
+    let any_contains = |words| messages.iter().any(|message| message.contains(words));
+    assert!(any_contains("closed the connection"), "{messages:?}");
+    assert!(!any_contains("reconnects"), "{messages:?}");
 }
 
 #[tokio::test]
