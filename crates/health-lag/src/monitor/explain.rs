@@ -238,13 +238,13 @@ fn over_limit(level: Level, status: &FollowerStatus, policy: &LagPolicy) -> Stri
     }
 }
 
-/// Whether an alert ends only because the follower now has a worse problem.
+/// Whether an alert ends although the follower still has the problem, or a worse one.
 pub(crate) fn is_superseded(kind: AlertKind, status: &FollowerStatus) -> bool {
     let is_worse = status.level == Level::Critical
         || status.has(Condition::NoData)
         || status.has(Condition::FollowerAhead);
     match kind {
-        AlertKind::PredictedBreach => is_worse,
+        AlertKind::PredictedBreach => is_worse || status.is_stuck,
         AlertKind::NoData => status.stopped,
         _ => false,
     }
@@ -260,6 +260,9 @@ pub(crate) fn resolved(kind: AlertKind, status: &FollowerStatus) -> String {
         AlertKind::NoData if status.stopped => "responds again, but is still stopped, and ",
         AlertKind::NoData | AlertKind::TooFewFollowers => "has samples again, and ",
         AlertKind::FollowerAhead => "is no longer ahead of its leader, and ",
+        AlertKind::PredictedBreach if status.is_stuck && status.has(Condition::Reset) => {
+            "is no better: a reset has ended the prediction, and it "
+        }
         AlertKind::PredictedBreach if is_superseded(kind, status) => {
             "is no better: the prediction has ended because it "
         }

@@ -15,6 +15,7 @@ mod alerts;
 mod attached;
 mod check;
 mod custom_source;
+mod epochs;
 mod evidence;
 mod followers;
 #[cfg(target_os = "linux")]
