@@ -9,7 +9,7 @@ use mysql_async::{Conn, Opts, OptsBuilder, Pool, PoolConstraints, PoolOpts};
 use sqlx::mysql::{MySqlPool, MySqlPoolOptions};
 
 use crate::pools;
-use health_testkit::assertions::{assert_failed_with, failed_with};
+use health_testkit::assertions::{SECRET, assert_failed_with, assert_run_unhealthy, failed_with};
 use health_testkit::harness::{Monitored, result};
 use health_testkit::mysql::{self, address};
 use health_testkit::server::PASSWORD;
@@ -128,6 +128,23 @@ async fn refused_logins(server: &Server) {
             assert_failed_with(&state, words);
         }
     }
+}
+
+#[tokio::test]
+async fn on_mariadb_a_user_with_ed25519_logs_in_and_a_wrong_password_is_named() {
+    let server = mysql::start_with(1, &["--plugin-load-add=auth_ed25519"]);
+    let port = server.port;
+    let mut admin = mysql::admin(port).await;
+    let sql = format!("CREATE USER app IDENTIFIED VIA ed25519 USING PASSWORD('{PASSWORD}')");
+    admin.query_drop(sql).await.unwrap();
+    admin.disconnect().await.unwrap();
+    let check = |password: &str| {
+        MysqlCheck::connect(&format!("mysql://app:{password}@127.0.0.1:{port}")).unwrap()
+    };
+    assert_eq!(result(check(PASSWORD)).await.message(), "mysql responds");
+    let words = "mysql rejected the login: Access denied for user 'app'";
+    assert_run_unhealthy(check(SECRET), words).await;
+    mysql::end(server);
 }
 
 async fn read_only(server: &Server) {
