@@ -173,6 +173,7 @@ fn a_logger_that_blocks_delays_no_shutdown() {
     async fn test() {
         let (health, shutdown) = running();
         let shutdown = shutdown.install().unwrap();
+        shutdown.request("a test");
         // The node logs the summary of a flapping check when it stops.
         let flapping = health.register_reporter(ReporterSpec::new("cache"));
         let flapping = flapping.unwrap();
@@ -182,7 +183,7 @@ fn a_logger_that_blocks_delays_no_shutdown() {
         }
         log::set_logger(&BlockingLogger).unwrap();
         log::set_max_level(LevelFilter::Trace);
-        shutdown.request("a test");
+        shutdown.fail("this line blocks the log");
         assert_eq!(shutdown.run().await.exit_code(), 0);
     }
     alone("log_crate::a_logger_that_blocks_delays_no_shutdown", test);
