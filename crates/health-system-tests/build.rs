@@ -19,9 +19,6 @@ const INGEST_CHANGES: [(&str, &str); 2] = [
     ("store(&job)", "storage.store(&job)"),
 ];
 
-/// How the tested worker in a chain differs from that of the guide: its work takes time.
-const ENRICH_CHANGES: [(&str, &str); 1] = [("job.to_lowercase()", "super::prepare(job).await")];
-
 /// How the tested worker of an outbox differs from that of the guide: its mail server has faults.
 const OUTBOX_CHANGES: [(&str, &str); 1] = [("send(&mail)", "super::send(&mail)")];
 
@@ -52,8 +49,6 @@ fn main() -> Result<(), Box<dyn Error>> {
     let (_, ingest) = program.split_once("\n}\n").ok_or("no code after `main`")?;
     let ingest = change(first_function(ingest)?, &INGEST_CHANGES)?;
     write("ingest.rs", export(&ingest))?;
-    let enrich = block(WORKERS, "fn enrich")?;
-    write("enrich.rs", export(&change(enrich, &ENRICH_CHANGES)?))?;
     let outbox = first_function(&block(WORKERS, "fn deliver")?)?;
     write("outbox.rs", export(&change(outbox, &OUTBOX_CHANGES)?))?;
     let consume = first_function(&block(WORKERS, "fn consume")?)?;

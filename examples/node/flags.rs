@@ -51,7 +51,8 @@ pub(crate) struct Flags {
     /// --without-own-checks, the replica exists only if this flag is set.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) apply_time: Option<Duration>,
-    /// Run the worker `ingest`, whose jobs take this long; after 10 s a job counts as hung, and the node exits
+    /// Run the worker `ingest`, whose jobs take this long; after 10 s a job degrades the node, and after 100 s the
+    /// node exits
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     pub(crate) job_time: Option<Duration>,
     /// Leave out the checks of this process and machine, whose results depend on the machine

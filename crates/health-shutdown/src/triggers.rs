@@ -1,5 +1,6 @@
 //! The triggers of a shutdown, apart from [`Shutdown::request`](crate::Shutdown::request).
 
+mod blocking;
 pub(crate) mod critical;
 pub(crate) mod failures;
 pub(crate) mod panics;

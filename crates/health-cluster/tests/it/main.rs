@@ -10,6 +10,7 @@
 mod admin;
 mod attempts;
 mod budget;
+mod clones;
 #[cfg(feature = "config")]
 mod config;
 mod custom_store;

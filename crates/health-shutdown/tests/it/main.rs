@@ -14,6 +14,7 @@
 
 mod attempts;
 mod axum;
+mod clones;
 #[cfg(feature = "deserialize")]
 mod config;
 mod critical;
@@ -26,6 +27,7 @@ mod journal;
 mod lifecycle;
 mod log;
 mod log_crate;
+mod loops;
 mod panics;
 mod servers;
 mod startup;

@@ -99,8 +99,8 @@ fn a_suspended_worker_keeps_running() {
     let worker = Example::start(&mut Command::new(binary("worker")));
     worker.wait_for("processing job 1");
     signal(&worker.child, "STOP");
-    // Twice the time that a job may take.
-    std::thread::sleep(Duration::from_secs(6));
+    // Longer than the ten timeouts after which the worker is hung.
+    std::thread::sleep(Duration::from_secs(11));
     signal(&worker.child, "CONT");
     // A worker that counts as hung is aborted before its next job.
     worker.wait_for("processing job 5");

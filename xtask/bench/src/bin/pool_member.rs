@@ -31,7 +31,6 @@ async fn main() -> Result<()> {
 
 async fn saturate(job: Worker, pool: PgPool) -> Result<(), BoxError> {
     while !job.is_stopping() {
-        job.beat();
         let query = |_| sqlx::query("SELECT pg_sleep(5)").execute(&pool);
         try_join_all((0..pool.options().get_max_connections()).map(query)).await?;
     }
