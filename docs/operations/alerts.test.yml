@@ -693,3 +693,84 @@ tests:
               summary: "the job cleanup of the cluster health has been failing for 10 min"
               description: "The check `cluster` on any member says what happened, and when the next attempt is due. The log of the member that ran the job has the error."
       - { alertname: HealthClusterJobFailing, eval_time: 21m, exp_alerts: [] }
+
+  - name: half of the attempts fail, or a timeout around them cancels all
+    interval: 1m
+    input_series:
+      - series: health_worker_attempts_total{instance="a", worker="half", action="send", result="succeeded"}
+        values: 0+30x30
+      - series: health_worker_attempts_total{instance="a", worker="half", action="send", result="failed"}
+        values: 0+30x30
+      # Another action does not hide the failures.
+      - series: health_worker_attempts_total{instance="a", worker="half", action="claim", result="succeeded"}
+        values: 0+600x30
+      - series: health_worker_attempts_total{instance="a", worker="slow", action="send", result="succeeded"}
+        values: 0x30
+      - series: health_worker_attempts_total{instance="a", worker="slow", action="send", result="cancelled"}
+        values: 0+2x30
+    alert_rule_test:
+      - { alertname: HealthWorkerAttemptsFailing, eval_time: 15m, exp_alerts: [] }
+      - alertname: HealthWorkerAttemptsFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, worker: half, action: send }
+            exp_annotations:
+              summary: "worker half on a fails to send in 50% of its attempts"
+              description: "The check may be healthy, because each success clears it. The log of the node has the errors. A cancelled attempt logs nothing: look for a timeout around it."
+          - exp_labels: { severity: warning, instance: a, worker: slow, action: send }
+            exp_annotations:
+              summary: "worker slow on a fails to send in 100% of its attempts"
+              description: "The check may be healthy, because each success clears it. The log of the node has the errors. A cancelled attempt logs nothing: look for a timeout around it."
+
+  - name: 5 % of the attempts fail, a rare job fails, one bad job has 60 retries, and an outage lasts 3 min
+    interval: 1m
+    input_series:
+      - series: health_worker_attempts_total{instance="a", worker="few", action="send", result="succeeded"}
+        values: 0+95x30
+      - series: health_worker_attempts_total{instance="a", worker="few", action="send", result="failed"}
+        values: 0+5x30
+      - series: health_worker_attempts_total{instance="a", worker="rare", action="send", result="succeeded"}
+        values: 0x30
+      - series: health_worker_attempts_total{instance="a", worker="rare", action="send", result="failed"}
+        values: 0x4 1x4 2x4 3x4 4x4 5x5
+      - series: health_worker_attempts_total{instance="a", worker="bad-job", action="send", result="succeeded"}
+        values: 0x30
+      - series: health_worker_attempts_total{instance="a", worker="bad-job", action="send", result="failed"}
+        values: 0 60x29
+      - series: health_worker_attempts_total{instance="a", worker="outage", action="send", result="succeeded"}
+        values: 0x3 1+1x26
+      - series: health_worker_attempts_total{instance="a", worker="outage", action="send", result="failed"}
+        values: 0+60x3 180x26
+    alert_rule_test:
+      - { alertname: HealthWorkerAttemptsFailing, eval_time: 6m, exp_alerts: [] }
+      - { alertname: HealthWorkerAttemptsFailing, eval_time: 11m, exp_alerts: [] }
+      - { alertname: HealthWorkerAttemptsFailing, eval_time: 13m, exp_alerts: [] }
+      - { alertname: HealthWorkerAttemptsFailing, eval_time: 16m, exp_alerts: [] }
+      - { alertname: HealthWorkerAttemptsFailing, eval_time: 17m, exp_alerts: [] }
+      - { alertname: HealthWorkerAttemptsFailing, eval_time: 20m, exp_alerts: [] }
+      - { alertname: HealthWorkerAttemptsFailing, eval_time: 30m, exp_alerts: [] }
+
+  - name: half of an endless job's attempts fail across a handover, and 5 % of another's
+    interval: 1m
+    input_series:
+      - series: health_cluster_job_attempts_total{instance="a", job="health", job_name="half", action="send", result="succeeded"}
+        values: 0+30x4 stale
+      - series: health_cluster_job_attempts_total{instance="a", job="health", job_name="half", action="send", result="failed"}
+        values: 0+30x4 stale
+      - series: health_cluster_job_attempts_total{instance="b", job="health", job_name="half", action="send", result="succeeded"}
+        values: _x5 0+30x20
+      - series: health_cluster_job_attempts_total{instance="b", job="health", job_name="half", action="send", result="failed"}
+        values: _x5 0+30x20
+      - series: health_cluster_job_attempts_total{instance="b", job="health", job_name="few", action="send", result="succeeded"}
+        values: 0+95x25
+      - series: health_cluster_job_attempts_total{instance="b", job="health", job_name="few", action="send", result="failed"}
+        values: 0+5x25
+    alert_rule_test:
+      - { alertname: HealthClusterJobAttemptsFailing, eval_time: 15m, exp_alerts: [] }
+      - alertname: HealthClusterJobAttemptsFailing
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: health, job_name: half, action: send }
+            exp_annotations:
+              summary: "the job half of the cluster health fails to send in 50% of its attempts"
+              description: "The check `cluster` may be healthy, because each success clears it. The log of the leader has the errors. If it has none, look for a timeout around the attempt."

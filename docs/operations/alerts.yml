@@ -148,6 +148,20 @@ groups:
           summary: "the shutdown of {{ $labels.instance }} took {{ $value | humanizeDuration }} or longer"
           description: "If the exit code is 124, it reached its deadline. The shutdown report in the log of the node names the steps that hang."
 
+  - name: health-worker
+    rules:
+      # At least 5 attempts, and more than a fifth, have not succeeded. The window is shorter than `for`, so that a burst
+      # leaves it before the alert fires: the retries of one bad job, or an outage of a few minutes.
+      - alert: HealthWorkerAttemptsFailing
+        expr: |
+          (sum without (result) (increase(health_worker_attempts_total{result!="succeeded"}[10m])) >= 5)
+            / sum without (result) (increase(health_worker_attempts_total[10m])) > 0.2
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "worker {{ $labels.worker }} on {{ $labels.instance }} fails to {{ $labels.action }} in {{ $value | humanizePercentage }} of its attempts"
+          description: "The check may be healthy, because each success clears it. The log of the node has the errors. A cancelled attempt logs nothing: look for a timeout around it."
+
   - name: health-cluster
     rules:
       # Each member exports the metrics of the whole cluster. `max` makes one alert of them.
@@ -181,6 +195,17 @@ groups:
         annotations:
           summary: "the job {{ $labels.job_name }} of the cluster {{ $labels.job }} has been failing for 10 min"
           description: "The check `cluster` on any member says what happened, and when the next attempt is due. The log of the member that ran the job has the error."
+
+      # Like HealthWorkerAttemptsFailing. Each member counts its own attempts, and the sum follows the job to a new leader.
+      - alert: HealthClusterJobAttemptsFailing
+        expr: |
+          (sum by (job, namespace, app, job_name, action) (increase(health_cluster_job_attempts_total{result!="succeeded"}[10m])) >= 5)
+            / sum by (job, namespace, app, job_name, action) (increase(health_cluster_job_attempts_total[10m])) > 0.2
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "the job {{ $labels.job_name }} of the cluster {{ $labels.job }} fails to {{ $labels.action }} in {{ $value | humanizePercentage }} of its attempts"
+          description: "The check `cluster` may be healthy, because each success clears it. The log of the leader has the errors. If it has none, look for a timeout around the attempt."
 
   - name: health-endpoint
     rules:

@@ -118,7 +118,7 @@ fn metrics(state: &ClusterState, is_leader: bool) -> Vec<Metric> {
 
 /// The label is `job_name`, because Prometheus reserves `job`.
 #[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]
-fn job_metrics(shared: &Shared) -> [Metric; 3] {
+fn job_metrics(shared: &Shared) -> [Metric; 4] {
     let statuses = shared.cluster_jobs();
     let failing = statuses
         .iter()
@@ -127,6 +127,7 @@ fn job_metrics(shared: &Shared) -> [Metric; 3] {
         let succeeded_ms = job.state.rounds.as_ref()?.succeeded_ms?;
         Some(([name], succeeded_ms as f64 / 1000.0))
     });
+    let attempts = attempts_metric(shared);
     let jobs = shared.context.jobs();
     let counts = jobs.iter().flat_map(|(name, job)| {
         let counts = job.round_counts.iter();
@@ -135,7 +136,7 @@ fn job_metrics(shared: &Shared) -> [Metric; 3] {
     [
         Metric::counter(
             "health_cluster_job_rounds_total",
-            "Attempts of a job on this member, by result.",
+            "Rounds of a periodic job on this member, by result.",
         )
         .series(["job_name", "result"], counts),
         Metric::gauge(
@@ -148,5 +149,21 @@ fn job_metrics(shared: &Shared) -> [Metric; 3] {
             "1 while the check `cluster` reports a job.",
         )
         .series(["job_name"], failing),
+        attempts,
     ]
+}
+
+fn attempts_metric(shared: &Shared) -> Metric {
+    let jobs: Vec<_> = shared
+        .context
+        .jobs()
+        .iter()
+        .map(|(name, job)| (name.clone(), job.attempt_counts.clone()))
+        .collect();
+    let series = jobs.iter().flat_map(|(name, counts)| counts.series(name));
+    Metric::counter(
+        "health_cluster_job_attempts_total",
+        "Attempts of an endless job on this member, by action and result.",
+    )
+    .series(["job_name", "action", "result"], series)
 }

@@ -112,7 +112,8 @@
 //! | `health_cluster_ready_members` | the number of members that are ready |
 //! | `health_cluster_is_leader` | 1 on the member that holds the lease |
 //! | `health_cluster_epoch` | the leader's epoch, or 0 if there is no leader |
-//! | `health_cluster_job_rounds_total{job_name,result}` | attempts on this member that `succeeded`, `failed` or were `interrupted` |
+//! | `health_cluster_job_rounds_total{job_name,result}` | rounds on this member that `succeeded`, `failed` or were `interrupted` |
+//! | `health_cluster_job_attempts_total{job_name,action,result}` | [attempts](Worker::attempt) of an endless job on this member that `succeeded`, `failed` or were `cancelled` |
 //! | `health_cluster_job_last_success_timestamp_seconds{job_name}` | when a round last succeeded on any member; absent until then |
 //! | `health_cluster_job_failing{job_name}` | 1 while the check `cluster` reports the job |
 //! | `health_cluster_incident_members{check}` | the number of members that an [`Incident`] affects |

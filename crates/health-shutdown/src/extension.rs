@@ -4,7 +4,7 @@ use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use health_core::extension::{Extension, Metric};
-use health_core::integration::{ExtensionState, to_f64};
+use health_core::integration::{ExtensionState, lock, to_f64};
 use health_core::model::Phase;
 
 use crate::report::ShutdownReport;
@@ -64,8 +64,21 @@ impl Extension for ShutdownExtension {
                 "Times that a guard held back a shutdown.",
             )
             .value(count(&shutdown.critical.vetoes)),
+            attempts(&shutdown),
         ]
     }
+}
+
+fn attempts(shutdown: &Inner) -> Metric {
+    let workers = lock(&shutdown.workers.attempts);
+    let series = workers
+        .iter()
+        .flat_map(|(name, counts)| counts.series(name));
+    Metric::counter(
+        "health_worker_attempts_total",
+        "Attempts of a worker, by action and result.",
+    )
+    .series(["worker", "action", "result"], series)
 }
 
 fn count(counter: &AtomicU64) -> f64 {

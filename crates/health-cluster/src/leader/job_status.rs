@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use health_core::integration::AttemptCounts;
 use serde::{Deserialize, Serialize};
 
 use super::schedule::Unfinished;
@@ -93,6 +94,8 @@ pub(crate) struct OwnJob {
     pub(crate) unfinished: Option<Unfinished>,
     /// The attempts of a periodic job on this member, by result.
     pub(crate) round_counts: BTreeMap<&'static str, u64>,
+    /// The attempts of an endless job's worker on this member, in all calls.
+    pub(crate) attempt_counts: AttemptCounts,
     /// Whether the job had to be dropped during the member's last handover.
     pub(crate) was_dropped: bool,
 }

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use health_cluster::MemoryStore;
 use health_core::check_fn;
+use health_core::extension::Metric;
 use health_core::integration::extension_metrics;
 use tokio::time::sleep;
 
-use super::node;
+use super::{LEASE, node};
 
 #[tokio::test(start_paused = true)]
 async fn the_metrics_show_the_whole_cluster() {
@@ -45,4 +46,33 @@ async fn the_metrics_show_the_whole_cluster() {
             "health_cluster_incident_members{db} 2"
         ]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_endless_job_keeps_its_counts_through_a_restart_and_a_new_term() {
+    let (health, cluster) = crate::join("a", &MemoryStore::new()).await;
+    let mut calls = 0;
+    let added = crate::spawn_endless(&cluster, "mail", LEASE, move |worker, _| {
+        calls += 1;
+        async move {
+            if worker.attempt("send", async { assert!(calls > 1) }).await {
+                worker.stopped().await;
+            }
+        }
+    });
+    added.unwrap();
+    sleep(LEASE * 2).await;
+    cluster.step_down();
+    sleep(LEASE * 4).await;
+    let mut metrics = extension_metrics(&health).into_iter();
+    let metric = metrics.find(|metric| metric.name == "health_cluster_job_attempts_total");
+    let expected = Metric::counter("", "").series(
+        ["job_name", "action", "result"],
+        [
+            (["mail", "send", "succeeded"], 2.0),
+            (["mail", "send", "failed"], 1.0),
+            (["mail", "send", "cancelled"], 0.0),
+        ],
+    );
+    assert_eq!(metric.unwrap().samples, expected.samples);
 }

@@ -75,3 +75,17 @@ pub(crate) fn counter(health: &Health, name: &str) -> u64 {
     let metric = metrics.iter().find(|metric| metric.name == name).unwrap();
     metric.samples[0].value.to_string().parse().unwrap()
 }
+
+/// The series of `health_worker_attempts_total`, each as its labels and its value.
+pub(crate) fn attempts(health: &Health) -> Vec<String> {
+    let mut metrics = extension_metrics(health).into_iter();
+    let metric = metrics.find(|metric| metric.name == "health_worker_attempts_total");
+    let series = metric.unwrap().samples.into_iter().map(|sample| {
+        let [("worker", worker), ("action", action), ("result", result)] = &sample.labels[..]
+        else {
+            panic!("{sample:?}");
+        };
+        format!("{worker} {action} {result} {}", sample.value)
+    });
+    series.collect()
+}

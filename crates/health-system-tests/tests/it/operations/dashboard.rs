@@ -27,7 +27,14 @@ fn every_panel_has_data_of_two_nodes() {
     let directory = Directory::new("dashboard");
     let gone = directory.check("gone", "");
     let start = |more: &[&str]| Node::start(&[&["--interval", "100ms"], more].concat());
-    let first = start(&["--node-id", "a", "--file-check", &gone]);
+    let first = start(&[
+        "--node-id",
+        "a",
+        "--file-check",
+        &gone,
+        "--job-time",
+        "100ms",
+    ]);
     let second = start(&[
         "--node-id",
         "b",
@@ -97,7 +104,9 @@ fn units_are_those_of_the_metrics() {
         let unit = &panel["fieldConfig"]["defaults"]["unit"];
         for target in panel["targets"].as_array().into_iter().flatten() {
             let expression = target["expr"].as_str().unwrap();
-            let expected: &[&str] = if expression.contains("rate(") {
+            let expected: &[&str] = if expression.contains(") / sum") {
+                &["percentunit"]
+            } else if expression.contains("rate(") {
                 &["ops", "reqps", "cps"]
             } else if expression.contains("_seconds") {
                 &["s"]
