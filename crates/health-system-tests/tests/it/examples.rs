@@ -69,7 +69,14 @@ fn a_critical_failure_exits_with_70() {
 
 #[test]
 fn a_hanging_worker_exits_with_70() {
-    Example::start(&mut Command::new(binary("worker"))).assert_exit(70, "ingest");
+    let worker = Example::start(&mut Command::new(binary("worker")));
+    worker.wait_for("processing job 3");
+    assert_eq!(
+        worker.output().matches("processing job 2").count(),
+        2,
+        "a failed job is retried"
+    );
+    worker.assert_exit(70, "ingest");
 }
 
 #[test]

@@ -47,13 +47,29 @@ fn the_axum_service_keeps_an_accepted_order() {
     ];
     let service = Node::start_example("axum_service", &arguments);
     service.wait_for("/ready", 200);
-    let mut client = TcpStream::connect(service.address.strip_prefix("http://").unwrap()).unwrap();
-    let request = "POST /orders HTTP/1.1\r\nhost: a\r\ncontent-length: 3\r\n\r\ntea";
-    client.write_all(request.as_bytes()).unwrap();
-    client.peek(&mut [0]).unwrap();
+    assert_eq!(post_order(&service), "HTTP/1.1 202");
     service.signal("TERM");
     assert_eq!(service.end().0.code(), Some(0));
     assert_eq!(std::fs::read_to_string(path).unwrap(), "tea\n");
+}
+
+#[test]
+fn the_axum_service_stops_accepting_orders_on_a_full_disk() {
+    let arguments = ["--listen", "127.0.0.1:0", "--journal", "/dev/full"];
+    let service = Node::start_example("axum_service", &arguments);
+    service.wait_for("/ready", 200);
+    assert_eq!(post_order(&service), "HTTP/1.1 202");
+    service.wait_for("/ready", 503);
+    assert_eq!(post_order(&service), "HTTP/1.1 503");
+    assert_eq!(service.end().0.code(), Some(70));
+}
+
+/// Orders tea, and returns the start of the response.
+fn post_order(service: &Node) -> String {
+    let mut client = TcpStream::connect(service.address.strip_prefix("http://").unwrap()).unwrap();
+    let request = "POST /orders HTTP/1.1\r\nhost: a\r\ncontent-length: 3\r\n\r\ntea";
+    client.write_all(request.as_bytes()).unwrap();
+    std::io::read_to_string(client.take(12)).unwrap()
 }
 
 #[test]
