@@ -19,6 +19,22 @@ const INGEST_CHANGES: [(&str, &str); 2] = [
     ("store(&job)", "storage.store(&job)"),
 ];
 
+/// How the tested worker with concurrent jobs differs from that of the guide: the test chooses its storage.
+const DISPATCH_CHANGES: [(&str, &str); 3] = [
+    ("<String>)", "<String>, storage: Arc<super::Storage>)"),
+    (
+        "tokio::spawn",
+        "let storage = storage.clone();\ntokio::spawn",
+    ),
+    ("store(&job)", "storage.store(&job)"),
+];
+
+/// How the tested consumer of NATS differs from that of the guide: it passes its jobs to the test.
+const SUBSCRIBE_CHANGES: [(&str, &str); 1] = [(
+    r#"println!("stored {} bytes", job.len())"#,
+    "super::store(job).await?",
+)];
+
 /// How the tested worker of an outbox differs from that of the guide: its mail server has faults.
 const OUTBOX_CHANGES: [(&str, &str); 1] = [("send(&mail)", "super::send(&mail)")];
 
@@ -49,6 +65,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     let (_, ingest) = program.split_once("\n}\n").ok_or("no code after `main`")?;
     let ingest = change(first_function(ingest)?, &INGEST_CHANGES)?;
     write("ingest.rs", export(&ingest))?;
+    let dispatch = first_function(&block(WORKERS, "fn dispatch")?)?;
+    write("dispatch.rs", export(&change(dispatch, &DISPATCH_CHANGES)?))?;
+    let subscribe = change(block(WORKERS, "fn subscribe")?, &SUBSCRIBE_CHANGES)?;
+    write("subscribe.rs", export(&subscribe))?;
     let outbox = first_function(&block(WORKERS, "fn deliver")?)?;
     write("outbox.rs", export(&change(outbox, &OUTBOX_CHANGES)?))?;
     let consume = first_function(&block(WORKERS, "fn consume")?)?;
