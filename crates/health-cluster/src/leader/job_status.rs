@@ -92,7 +92,7 @@ pub(crate) struct OwnJob {
     /// from the problem in `state`, so that neither erases the other.
     pub(crate) worker_problem: Option<String>,
     pub(crate) unfinished: Option<Unfinished>,
-    /// The attempts of a periodic job on this member, by result.
+    /// The rounds of a periodic job on this member, by result.
     pub(crate) round_counts: BTreeMap<&'static str, u64>,
     /// The attempts of an endless job's worker on this member, in all calls.
     pub(crate) attempt_counts: AttemptCounts,

@@ -1,4 +1,4 @@
-//! The tasks that an endless job spawns never work at the same time as its next call, on any member.
+//! The attempts in the tasks of an endless job end before its next call, on any member.
 #![allow(
     clippy::disallowed_methods,
     reason = "the jobs spawn tasks, as a user's would"
@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore, Worker};
+use health_testkit::log::Log;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
@@ -113,6 +114,31 @@ async fn the_tasks_of_a_failed_call_do_not_work_beside_the_next_call() {
         journal.entries(),
         "first works, first fails, second works, second succeeds"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_waits_for_the_tasks_of_a_job_that_stops_with_an_error_and_logs_it_once() {
+    for (seconds, is_in_time) in [(15, true), (60, false)] {
+        let log = Log::default();
+        let _captured = log.capture();
+        let (health, a) = join("a", &MemoryStore::new()).await;
+        let journal = Journal::default();
+        let notes = journal.clone();
+        let added = spawn_endless(&a, "billing", TIMEOUT, move |worker, _| {
+            notes.spawn_task(worker.clone(), "a", seconds);
+            async move {
+                worker.stopped().await;
+                Err("the broker is gone".into())
+            }
+        });
+        added.unwrap();
+        sleep(LEASE).await;
+        let (_, _, cluster) = health_core::integration::extension_drains(&health).remove(0);
+        assert_eq!(cluster.drain(TIMEOUT).await.is_ok(), is_in_time);
+        assert_eq!(journal.entries().contains("succeeds"), is_in_time);
+        assert_eq!(log.lines_with("the broker is gone").len(), 1);
+        assert_eq!(log.lines_with("a clone").is_empty(), is_in_time);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -88,6 +88,8 @@ async fn the_consumer_loses_no_job_to_a_failure_a_quiet_queue_an_outage_or_the_s
 
     server.stop(Signal::INT);
     wait_for_check(&health, "failed to connect to NATS").await;
+    // The first reconnect is refused too.
+    sleep(Duration::from_secs(2)).await;
     server.restart();
     wait_for_check(&health, "running").await;
 
