@@ -89,8 +89,6 @@ impl Routed {
 }
 
 /// A monitor of one source of the leader `db1`, and a subscriber to its alerts.
-///
-/// Its limits of the lag are out of reach, so that only stalls, stops and absences raise alerts.
 pub struct Pager {
     health: Health,
     monitor: LagMonitor,
@@ -98,13 +96,33 @@ pub struct Pager {
 }
 
 impl Pager {
+    /// The limits of the lag are out of reach, so that only stalls, stops and absences raise alerts.
     pub fn start(source: impl LagSource) -> Self {
-        let health = Health::new();
         let options = LagOptions::new()
             .warning(Duration::from_mins(10))
             .critical(Duration::from_mins(20))
             .silence(Duration::from_secs(15))
             .stalled(Duration::from_secs(15));
+        Self::with_options(source, options)
+    }
+
+    /// Only a lag of 10 s raises an alert. Returns when the monitor is older than that, so that its age would raise one
+    /// if it were mistaken for a lag.
+    pub async fn older_than_its_limit(source: impl LagSource) -> Self {
+        let options = LagOptions::new()
+            .warning(Duration::from_secs(9))
+            .critical(Duration::from_secs(10))
+            .horizon(Duration::ZERO)
+            .silence(WAIT_LIMIT)
+            .stalled(WAIT_LIMIT);
+        let pager = Self::with_options(source, options);
+        pager.check_says("healthy").await;
+        sleep(Duration::from_secs(11)).await;
+        pager
+    }
+
+    fn with_options(source: impl LagSource, options: LagOptions) -> Self {
+        let health = Health::new();
         let monitor = LagMonitor::with_options(&health, options).unwrap();
         let alerts = monitor.subscribe();
         let poller = monitor.poll("db1", source).timeout(Duration::from_secs(5));

@@ -194,3 +194,12 @@ fn server_user() -> Option<(u32, u32)> {
 pub fn end(server: Server) {
     server.end(rustix::process::Signal::INT);
 }
+
+/// Shuts a primary down cleanly, and starts it as a standby of its `primary_conninfo`.
+pub fn restart_as_standby(server: &mut Server) {
+    server.stop(rustix::process::Signal::INT);
+    let signal = server.directory().join("data/standby.signal");
+    std::fs::write(&signal, "").unwrap();
+    chown_to_server_user(&signal);
+    server.restart();
+}

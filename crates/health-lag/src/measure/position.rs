@@ -38,6 +38,8 @@ pub(crate) struct PreviousSample {
     applied: u64,
     /// The follower has applied all entries that end before this position.
     reached: u64,
+    /// When the follower's first sample arrived.
+    first_seen: Duration,
 }
 
 /// The lag at a sample.
@@ -112,18 +114,19 @@ impl Leader {
             Some(before) if !reset => before.reached.max(sample.applied),
             _ => sample.applied,
         };
+        let first_seen = before.map_or(at, |before| before.first_seen);
         *previous = Some(PreviousSample {
             generation: self.generation,
             epoch: sample.epoch,
             leader: sample.leader,
             applied: sample.applied,
             reached,
+            first_seen,
         });
         let by_positions = if is_current {
             self.timeline.lag(reached, read_at)
         } else {
-            // The follower has not applied anything of the current history.
-            Lag::AtLeast(at.saturating_sub(self.started))
+            Lag::AtLeast(self.time_left_behind(first_seen, at))
         };
         let (lag, evidence) = weigh_evidence(by_positions, sample);
         let complete_until = self.checkpoints.complete_until(reached);
@@ -134,6 +137,18 @@ impl Leader {
             at_most: at_most.filter(|_| is_current),
             evidence,
             reset,
+        }
+    }
+
+    /// For how long a follower in another epoch is known to have applied nothing of the current history.
+    ///
+    /// Epochs have no order, so a follower that has joined during this history may be the first to report the next one.
+    /// It is behind only for as long as other samples show that this history continues.
+    fn time_left_behind(&self, first_seen: Duration, at: Duration) -> Duration {
+        if first_seen < self.started {
+            at.saturating_sub(self.started)
+        } else {
+            self.confirmed.saturating_sub(first_seen)
         }
     }
 

@@ -31,6 +31,7 @@ mod reports;
 mod routing_simulation;
 mod section;
 mod status;
+mod switchover;
 mod threads;
 mod throttle_simulation;
 mod time;

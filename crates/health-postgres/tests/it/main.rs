@@ -22,6 +22,7 @@ mod logins;
 mod situations;
 mod slots;
 mod store;
+mod switchover;
 mod synchronous;
 mod tls;
 mod traffic;

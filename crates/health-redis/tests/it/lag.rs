@@ -5,6 +5,7 @@ use std::time::Duration;
 use health_lag::{LagSource, Position, Sample};
 use health_redis::lag::{RedisPrimary, RedisReplica, write_position};
 use health_testkit::lag::{HANGS, MISSING, Pager, Polled, Routed};
+use health_testkit::proxy::Proxy;
 use health_testkit::server::Server;
 use redis::Client;
 use redis::aio::MultiplexedConnection;
@@ -167,6 +168,28 @@ async fn a_replica_without_a_link_is_stopped() {
     assert!(remark.contains("has no link"), "{remark}");
     let () = execute(&mut on_replica, "CONFIG SET masterauth right").await;
     assert_eq!(by_both.caught_up().await.epoch, before.epoch);
+}
+
+#[tokio::test]
+async fn a_switchover_is_silent_until_the_former_primary_applies_nothing() {
+    let first = start(&[]);
+    let second = start_replica(&first);
+    let (to_primary, port) = Proxy::start(first.port, Duration::ZERO);
+    let source = RedisPrimary::connect(&format!("redis://127.0.0.1:{port}"), 1).unwrap();
+    let mut pager = Pager::older_than_its_limit(source).await;
+
+    let () = execute(&mut connection(&first).await, "FAILOVER").await;
+    // The first poll of the new primary must list the former one.
+    by_primary(&second, &first).caught_up().await;
+    to_primary.move_to(second.port);
+    let former = format!("127.0.0.1:{}", first.port);
+    pager.check_says(&format!("healthy: {former}")).await;
+    pager.assert_quiet();
+
+    first.suspend();
+    load(&mut connection(&second).await, 1_000).await;
+    let messages = pager.receives(&[&format!("{former} lag firing")]).await;
+    assert!(messages.concat().contains("critical"), "{messages:?}");
 }
 
 #[tokio::test]

@@ -206,6 +206,13 @@ impl PolledFollowers {
             self.report_shortage(state);
         }
         self.remove_unlisted(&named);
+        // A new history starts before the followers are measured, because a follower's first sample cannot start one.
+        if let Some((position, epoch)) = readings.leader
+            && let Some((last_position, last_epoch)) = state.leader_position.zip(state.epoch)
+            && (epoch != last_epoch || position < last_position)
+        {
+            self.push_leader(position, epoch);
+        }
 
         let count = named.len();
         let pushed = named.into_iter().filter_map(|(name, readings)| {
@@ -493,6 +500,17 @@ mod tests {
             );
             assert_eq!(monitor.followers().len(), MAX_FOLLOWERS);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_follower_of_a_leader_that_has_gone_back_has_caught_up() {
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
+        let mut followers = PolledFollowers::new(monitor.clone(), "db1", Expected::AtLeast(0));
+        let mut state = update(&mut followers, Readings::new().leader(100, 0));
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let reading = FollowerReading::new("a", Ok(Sample::new(7, 7)));
+        followers.update(Readings::new().leader(7, 0).follower(reading), &mut state);
+        assert_eq!(monitor.statuses()[0].explain(), "caught up");
     }
 
     /// The position of the leader is recorded without samples of followers too, so that its pauses

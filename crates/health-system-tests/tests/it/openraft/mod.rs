@@ -11,7 +11,7 @@ use std::time::Duration;
 use health_lag::openraft::OpenraftLeader;
 use health_lag::{Condition, Level};
 use health_testkit::harness::eventually;
-use health_testkit::lag::{MISSING, Polled, Routed};
+use health_testkit::lag::{MISSING, Pager, Polled, Routed};
 use openraft::error::{InstallSnapshotError, RPCError, RaftError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
@@ -315,6 +315,22 @@ async fn states_of_a_real_cluster() {
     for id in [first, 6 - first - second] {
         router.node(id).shutdown().await.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_is_elected_again_raises_no_alert() {
+    let router = cluster().await;
+    let first = router.elect().await;
+    let pager =
+        Pager::older_than_its_limit(OpenraftLeader::new(router.node(first).metrics())).await;
+    for next in [first % 3 + 1, first] {
+        while router.leader() != Some(next) {
+            router.node(next).trigger().elect().await.unwrap();
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        pager.check_says("healthy").await;
+    }
+    pager.assert_quiet();
 }
 
 /// The membership lists the addresses of the nodes, which may hold credentials.
