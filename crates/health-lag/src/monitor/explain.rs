@@ -321,6 +321,7 @@ mod tests {
             samples: u64::from(lag.is_some()),
             predicted: None,
             is_stuck: false,
+            blocks_first_pass: false,
             stop: crate::alert::stops::StopState::Running,
             history: History::default(),
             at: Duration::ZERO,

@@ -20,6 +20,7 @@ use crate::predict::history::History;
 /// It serializes all times as seconds, under keys that end in `seconds`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct FollowerStatus {
     /// The name of the follower.
     pub follower: Arc<str>,
@@ -97,6 +98,9 @@ pub struct FollowerStatus {
     pub samples: u64,
     #[serde(skip)]
     pub(crate) is_stuck: bool,
+    /// Whether the follower may be arbitrarily far behind, and is not delayed on purpose.
+    #[serde(skip)]
+    pub(crate) blocks_first_pass: bool,
     #[serde(skip)]
     pub(crate) stop: StopState,
     #[serde(skip)]
@@ -153,6 +157,8 @@ impl FollowerStatus {
             catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
             samples: tracker.samples,
             is_stuck: tracker.state.is_stuck,
+            blocks_first_pass: last.is_some_and(|last| last.is_incomplete)
+                && policy.delay.is_zero(),
             stop: tracker.state.stop,
             history: tracker.history.clone(),
             at: now,

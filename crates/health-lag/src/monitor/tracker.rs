@@ -83,6 +83,8 @@ pub(crate) struct LastSample {
     pub(crate) not_received: Option<u64>,
     pub(crate) backlog: u64,
     pub(crate) evidence: Evidence,
+    /// Whether the measured evidence is [`Evidence::Incomplete`], even if a first report is still to come.
+    pub(crate) is_incomplete: bool,
     pub(crate) is_stopped: bool,
     pub(crate) applied: u64,
     pub(crate) has_positions: bool,
@@ -213,6 +215,7 @@ impl FollowerTracker {
             evidence,
             backlog: sample.backlog(),
             is_stopped: sample.stopped,
+            is_incomplete: measured.evidence == Evidence::Incomplete,
             has_positions: true,
             visible: sample.waitable.then_some(visible),
             at_most: measured.at_most.map(|bound| bound.max(sample.possible_lag)),
@@ -326,6 +329,7 @@ impl FollowerTracker {
             evidence: Evidence::Leader,
             backlog: entries,
             is_stopped: false,
+            is_incomplete: false,
             has_positions: false,
             visible: None,
             at_most: started

@@ -40,6 +40,11 @@ impl LagMonitor {
     /// Use it to make the check `critical`, so that lag takes the node out of service. To opt out of the check, make it
     /// `informational` or `disabled`; the monitor still logs its alerts.
     ///
+    /// A critical check does not pass for the first time while the evidence of a follower is
+    /// [incomplete](crate::Evidence::Incomplete), because that follower may be hours behind. So a steady lag of 15 s delays
+    /// readiness by 15 s, and a [report interval](crate::Sample::report_interval()) by up to that interval more. A follower
+    /// that is [delayed on purpose](LagOptions::warning) does not delay the start.
+    ///
     /// # Errors
     ///
     /// Fails in the same cases as [`with_options`](Self::with_options), and if the node refuses the check.
@@ -63,7 +68,7 @@ impl LagMonitor {
     ) -> Result<Self, LagError> {
         let shared = Arc::new(Shared::new(health, options).map_err(LagError::Options)?);
         let monitor = Self { shared };
-        let check = configure(check::registration(NAME, monitor.clone()));
+        let check = check::registration(NAME, monitor.clone(), configure);
         health
             .attach(NAME, LagExtension(monitor.clone()))
             .map_err(|_| LagError::Duplicate)?;

@@ -1,10 +1,12 @@
 //! The monitor's check: the worst of its sources and followers.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use health_core::integration::logs_own_results;
-use health_core::{CheckExt, Outcome, Registration, Status, check_fn};
+use health_core::{CheckExt, Impact, Outcome, Registration, Status, check_fn};
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -19,16 +21,26 @@ use crate::node::logging::unmonitored;
 /// How long a run waits for the first poll of new sources, so that a normal start reports no failure.
 const FIRST_POLL_WAIT: Duration = Duration::from_secs(2);
 
-pub(crate) fn registration(name: &str, monitor: LagMonitor) -> Registration {
-    let check = check_fn(name, move |_| run(monitor.clone()))
+/// Creates the check, with the options that `configure` sets.
+pub(crate) fn registration(
+    name: &str,
+    monitor: LagMonitor,
+    configure: impl FnOnce(Registration) -> Registration,
+) -> Registration {
+    let needs_known_lag = Arc::new(AtomicBool::new(false));
+    let shared = Arc::clone(&needs_known_lag);
+    let check = check_fn(name, move |_| run(monitor.clone(), Arc::clone(&shared)))
         .description("replication lag")
         .interval(Duration::from_secs(1))
         .passive();
     // The check reports only the worst follower. The monitor logs each follower and source.
-    logs_own_results(check)
+    let check = configure(logs_own_results(check));
+    needs_known_lag.store(check.spec().impact() == Impact::Critical, Ordering::Relaxed);
+    check
 }
 
-async fn run(monitor: LagMonitor) -> Outcome {
+/// `needs_known_lag` is set until a critical check has passed.
+async fn run(monitor: LagMonitor, needs_known_lag: Arc<AtomicBool>) -> Outcome {
     let first_polls = async {
         for mut source in monitor.sources() {
             let _ = source.state.wait_for(|state| state.polls > 0).await;
@@ -36,7 +48,19 @@ async fn run(monitor: LagMonitor) -> Outcome {
     };
     let _ = timeout(FIRST_POLL_WAIT, first_polls).await;
     let now = monitor.now();
-    outcome(&failing_sources(&monitor, now), &monitor.statuses_at(now))
+    let has_sources = !monitor.sources().is_empty();
+    let failing = failing_sources(&monitor, now);
+    let followers = monitor.statuses_at(now);
+    let outcome = outcome(
+        &failing,
+        &followers,
+        needs_known_lag.load(Ordering::Relaxed),
+    );
+    // A service may add its first source or follower after the node has started.
+    if outcome.status() != Status::Unhealthy && (has_sources || !followers.is_empty()) {
+        needs_known_lag.store(false, Ordering::Relaxed);
+    }
+    outcome
 }
 
 /// A source that is not healthy.
@@ -101,21 +125,36 @@ pub(crate) fn health_status(status: &FollowerStatus) -> Status {
     Status::Healthy
 }
 
-fn outcome(sources: &[FailingSource], followers: &[FollowerStatus]) -> Outcome {
+fn outcome(
+    sources: &[FailingSource],
+    followers: &[FollowerStatus],
+    needs_known_lag: bool,
+) -> Outcome {
+    let judge = |follower: &FollowerStatus| {
+        if needs_known_lag && follower.blocks_first_pass {
+            Status::Unhealthy
+        } else {
+            health_status(follower)
+        }
+    };
     let source = sources.iter().max_by_key(|source| source.status);
     let follower = followers
         .iter()
-        .max_by_key(|status| (health_status(status), status.lag_duration()));
+        .max_by_key(|status| (judge(status), status.lag_duration()));
     let (status, worst) = match (source, follower) {
         // A failing source is the reason why its followers have no data.
-        (Some(source), _) if Some(source.status) >= follower.map(health_status) => (
+        (Some(source), _) if Some(source.status) >= follower.map(judge) => (
             source.status,
             format!("{}: {}", source.server, source.message),
+        ),
+        (_, Some(follower)) if judge(follower) != health_status(follower) => (
+            Status::Unhealthy,
+            format!("{follower}; waiting until the lag is known"),
         ),
         (_, Some(follower)) => (health_status(follower), follower.to_string()),
         (_, None) => (Status::Healthy, "no followers".to_owned()),
     };
-    let statuses = followers.iter().map(health_status);
+    let statuses = followers.iter().map(judge);
     let failing = statuses.filter(|status| *status != Status::Healthy).count();
     let total = followers.len();
     let message = match failing {
@@ -216,7 +255,7 @@ mod tests {
         let follower = monitor.register("b", None, Duration::ZERO).unwrap();
         follower.push_at(secs(0), Sample::new(10, 0)).unwrap();
         follower.push_at(secs(2), Sample::new(20, 10)).unwrap();
-        let outcome = outcome(&[], &monitor.statuses_at(secs(3)));
+        let outcome = outcome(&[], &monitor.statuses_at(secs(3)), false);
         let details = outcome.details();
         assert_eq!(details["lag"]["seconds"], 2.0);
         assert_eq!(details["last_sample_age_seconds"], 1.0);
@@ -244,7 +283,7 @@ mod tests {
                 status,
                 message: "refused".into(),
             };
-            let outcome = outcome(&[source], &monitor.statuses_at(secs(1)));
+            let outcome = outcome(&[source], &monitor.statuses_at(secs(1)), false);
             let message = outcome.message();
             assert!(message.starts_with(worst), "{message}");
             assert!(

@@ -17,6 +17,7 @@ mod check;
 mod custom_source;
 mod epochs;
 mod evidence;
+mod first_pass;
 mod followers;
 #[cfg(target_os = "linux")]
 mod leaks;
