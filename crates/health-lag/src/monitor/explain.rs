@@ -238,8 +238,14 @@ fn over_limit(level: Level, status: &FollowerStatus, policy: &LagPolicy) -> Stri
     }
 }
 
+/// Whether the end of an alert is good news. A prediction may be withdrawn while the lag is still high.
+pub(crate) fn is_recovery(kind: AlertKind, status: &FollowerStatus) -> bool {
+    let is_still_high = kind == AlertKind::PredictedBreach && status.level >= Level::Warning;
+    !is_still_high && !is_superseded(kind, status)
+}
+
 /// Whether an alert ends although the follower still has the problem, or a worse one.
-pub(crate) fn is_superseded(kind: AlertKind, status: &FollowerStatus) -> bool {
+fn is_superseded(kind: AlertKind, status: &FollowerStatus) -> bool {
     let is_worse = status.level == Level::Critical
         || status.has(Condition::NoData)
         || status.has(Condition::FollowerAhead);

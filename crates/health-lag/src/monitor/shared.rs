@@ -158,7 +158,7 @@ impl Shared {
                 event,
                 is_recovery: event == AlertEvent::Resolved
                     && !changes.has_left
-                    && !explain::is_superseded(kind, &status),
+                    && explain::is_recovery(kind, &status),
                 level,
                 lag: status.lag_duration().filter(|_| !status.is_stale()),
                 backlog: status.backlog.filter(|_| !status.is_stale()),

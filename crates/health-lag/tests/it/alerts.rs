@@ -181,3 +181,32 @@ fn the_keys_in_json_name_the_units() {
     assert_eq!(statistics["critical"], 1);
     assert_eq!(statistics["max_lag_seconds"], 40.0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_withdrawn_prediction_is_a_recovery_only_below_the_warning_level() {
+    for (plateau, is_recovery) in [(12.0, false), (0.0, true)] {
+        let (monitor, follower) = one_follower();
+        for second in 0..120_u32 {
+            let lag = match second {
+                ..24 => f64::from(second) / 2.0,
+                24..100 => plateau,
+                _ => 0.0,
+            };
+            follower.push_lag_at(secs(second.into()), lag, 1).unwrap();
+        }
+        let alerts = monitor.alerts();
+        let resolved = alerts
+            .iter()
+            .filter(|alert| alert.event == AlertEvent::Resolved);
+        let resolved: Vec<_> = resolved
+            .map(|alert| (alert.kind, alert.is_recovery))
+            .collect();
+        assert_eq!(
+            resolved,
+            [
+                (AlertKind::PredictedBreach, is_recovery),
+                (AlertKind::Lag, true)
+            ]
+        );
+    }
+}
