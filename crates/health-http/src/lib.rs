@@ -79,7 +79,8 @@
 //! | `admin` | the experimental `admin` module, with commands for operators; enables `server` | `hex`, `ring`, `tokio-rustls` |
 //! | `ring`, `aws-lc-rs` | a crypto provider for the TLS of `admin` | that provider of `rustls` |
 //! | `axum` | the [`axum`](mod@axum) module, with `with_health` | `axum` without its default features |
-//! | `metrics` | `metrics::publish`, for the facade of the `metrics` crate | `async-trait`, `metrics` |
+//! | `metrics` | `metrics::publish`, for the facade of `metrics` 0.25 | `async-trait`, `metrics` |
+//! | `metrics024` | the same for `metrics` 0.24 | `async-trait`, `metrics` |
 //! | `server` | [`HealthServer`], for a dedicated port or Unix socket | `hyper`, `hyper-util`, `socket2` |
 //! | `ui` (default) | the status page at `/health/ui` | none |
 //! | `prometheus` | `/metrics` and `HealthCollector` | `prometheus` |

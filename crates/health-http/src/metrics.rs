@@ -1,7 +1,8 @@
 //! The metrics of a node, as plain data and for the metrics library that the application uses.
 //!
 //! [`collect`] returns all of them. `/metrics` and `HealthCollector` (feature `prometheus`), `publish` (feature
-//! `metrics`) and [`observe`] (for OpenTelemetry) are built on it, so they have the same names and labels.
+//! `metrics` or `metrics024`) and [`observe`] (for OpenTelemetry) are built on it, so they have the same names and
+//! labels.
 //!
 //! | metric | type | value |
 //! |---|---|---|
@@ -29,7 +30,7 @@
 //! [extension](health_core::extension), such as a shutdown manager, a lag monitor or a cluster, adds the metrics that
 //! its crate lists.
 
-#[cfg(feature = "metrics")]
+#[cfg(any(feature = "metrics", feature = "metrics024"))]
 mod facade;
 #[cfg(feature = "prometheus")]
 pub(crate) mod prometheus;
@@ -46,7 +47,7 @@ use health_core::model::{Cause, ReadinessOverride};
 use health_core::{CheckState, Health, NodeStatus, Probe, Report, Status};
 use tokio::runtime::Handle;
 
-#[cfg(feature = "metrics")]
+#[cfg(any(feature = "metrics", feature = "metrics024"))]
 pub use facade::publish;
 pub(crate) use state::MetricsState;
 use validation::validate;

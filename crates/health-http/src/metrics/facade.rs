@@ -7,13 +7,16 @@ use std::{io, mem};
 use health_core::extension::{Extension, Metric, MetricKind};
 use health_core::integration::{WeakHealth, lock};
 use health_core::{EventKind, Health};
-use metrics::{Label, counter, describe_counter, describe_gauge, gauge};
 
 use super::{collect_weak, update_periodically};
 
 /// Publishes [all metrics](crate::metrics) of the node to the recorder of the `metrics` crate.
 ///
 /// Call this once if the application already exports its metrics through that crate.
+///
+/// Each version of `metrics` has a separate global recorder, so the feature must match the application's exporter:
+/// `metrics` for 0.25, and `metrics024` for 0.24. With the wrong one, nothing is exported. With both, both recorders get
+/// the series.
 ///
 /// The metrics are published now, at each step of the node's lifecycle, and once a second from a dedicated
 /// thread, which exits after the node is dropped. This needs no runtime, and the global recorder may be installed
@@ -59,7 +62,37 @@ pub fn publish(health: &Health) -> io::Result<()> {
 }
 
 /// The name and the labels of a series.
-type Series = (&'static str, Vec<Label>);
+type Series = (&'static str, Vec<(&'static str, String)>);
+
+/// A call of the facade, in any of its versions.
+#[derive(Clone, Copy)]
+enum Call<'a> {
+    Describe(&'a Metric),
+    Increment(&'a Series, u64),
+    Set(&'a Series, f64),
+}
+
+/// Makes `call` in each version of the facade that is enabled.
+fn record(call: Call<'_>) {
+    macro_rules! record_in {
+        ($facade:ident) => {
+            match call {
+                Call::Describe(metric) if metric.kind == MetricKind::Counter => {
+                    $facade::describe_counter!(metric.name, metric.help);
+                }
+                Call::Describe(metric) => $facade::describe_gauge!(metric.name, metric.help),
+                Call::Increment((name, labels), rise) => {
+                    $facade::counter!(*name, labels).increment(rise)
+                }
+                Call::Set((name, labels), value) => $facade::gauge!(*name, labels).set(value),
+            }
+        };
+    }
+    #[cfg(feature = "metrics")]
+    record_in!(metrics);
+    #[cfg(feature = "metrics024")]
+    record_in!(metrics024);
+}
 
 /// What the next update needs to know about a series.
 enum Published {
@@ -89,29 +122,24 @@ impl Publisher {
         let mut published = lock(&self.published);
         let mut previous = mem::take(&mut *published);
         for metric in collect_weak(&self.node) {
-            let Metric { name, kind, .. } = metric;
-            match kind {
-                MetricKind::Counter => describe_counter!(name, metric.help),
-                _ => describe_gauge!(name, metric.help),
-            }
+            record(Call::Describe(&metric));
             for sample in metric.samples {
-                let labels = sample.labels.iter().map(Label::from);
-                let series: Series = (name, labels.collect());
+                let series = (metric.name, sample.labels);
                 let before = previous.remove(&series);
-                let current = if kind == MetricKind::Counter {
+                let current = if metric.kind == MetricKind::Counter {
                     publish_counter(&series, sample.value, before.as_ref())
                 } else {
-                    gauge!(name, series.1.iter()).set(sample.value);
+                    record(Call::Set(&series, sample.value));
                     Published::Gauge
                 };
                 published.insert(series, current);
             }
         }
-        for ((name, labels), ended) in previous {
+        for (series, ended) in previous {
             if let Published::Gauge = ended {
                 // For most gauges 0 would be a claim, such as "no lag".
-                let is_flag = matches!(name, "health_check_status" | "health_probe_passing");
-                gauge!(name, labels).set(if is_flag { 0.0 } else { f64::NAN });
+                let is_flag = matches!(series.0, "health_check_status" | "health_probe_passing");
+                record(Call::Set(&series, if is_flag { 0.0 } else { f64::NAN }));
             }
         }
     }
@@ -119,7 +147,7 @@ impl Publisher {
 
 /// Increments a counter by its rise since the last update. `absolute` would ignore a counter that restarted at 0, until
 /// it passed its old value.
-fn publish_counter((name, labels): &Series, value: f64, before: Option<&Published>) -> Published {
+fn publish_counter(series: &Series, value: f64, before: Option<&Published>) -> Published {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -130,6 +158,6 @@ fn publish_counter((name, labels): &Series, value: f64, before: Option<&Publishe
         Some(&Published::Counter(before)) if before <= count => count - before,
         _ => count,
     };
-    counter!(*name, labels.iter()).increment(rise);
+    record(Call::Increment(series, rise));
     Published::Counter(count)
 }

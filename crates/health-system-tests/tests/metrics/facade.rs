@@ -42,6 +42,25 @@ fn the_exporter_has_the_series_of_the_endpoint() {
 }
 
 #[test]
+fn the_exporters_of_both_versions_have_the_series() {
+    alone(
+        "facade::the_exporters_of_both_versions_have_the_series",
+        || {
+            let export = install(None);
+            let older = metrics024_exporter::PrometheusBuilder::new();
+            let older = older.install_recorder().unwrap();
+            Runtime::new().unwrap().block_on(async {
+                let health = Health::new();
+                let _node = Node::start(&health).await;
+                publish(&health).unwrap();
+                assert_eq!(export()[LAG], 1.5);
+                until_async("equal series", || parse(&older.render(), &[]) == export()).await;
+            });
+        },
+    );
+}
+
+#[test]
 fn a_series_that_has_ended_does_not_stay_healthy() {
     alone(
         "facade::a_series_that_has_ended_does_not_stay_healthy",
