@@ -123,7 +123,7 @@ impl AdminServer {
         let path = self.operators;
         let operators = OperatorsFile::open(&path)
             .map_err(|problem| AdminError::Operators { path, problem })?;
-        let listener = Listener::bind(&address.to_string())?;
+        let listener = Listener::bind(&address)?;
         if tls.is_none() && !listener.is_local() {
             return Err(AdminError::NeedsTls(listener.local_addr().clone()));
         }

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::fmt;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -45,7 +45,8 @@ impl Address {
     }
 }
 
-/// A value that a server can bind: an [`Address`], a [`SocketAddr`], or a string such as `"127.0.0.1:8080"`.
+/// A value that a server can bind: an [`Address`], a [`SocketAddr`], a string such as `"127.0.0.1:8080"`, or a tuple of
+/// a host and a port as for [`ToSocketAddrs`], such as `(Ipv6Addr::LOCALHOST, 8080)` or `("localhost", 8080)`.
 ///
 /// A port alone is not an address, because it does not say which network may connect:
 ///
@@ -60,17 +61,84 @@ impl ToAddress for Address {}
 impl ToAddress for SocketAddr {}
 impl ToAddress for String {}
 impl ToAddress for str {}
+impl ToAddress for (IpAddr, u16) {}
+impl ToAddress for (Ipv4Addr, u16) {}
+impl ToAddress for (Ipv6Addr, u16) {}
+impl ToAddress for (&str, u16) {}
+impl ToAddress for (String, u16) {}
 impl<T: ToAddress + ?Sized> ToAddress for &T {}
 
 mod sealed {
-    /// `Display` writes the address in the form that `Address` parses.
-    pub trait Sealed: std::fmt::Display {}
+    use super::{Address, BindError, IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-    impl Sealed for super::Address {}
-    impl Sealed for super::SocketAddr {}
-    impl Sealed for String {}
-    impl Sealed for str {}
-    impl<T: Sealed + ?Sized> Sealed for &T {}
+    pub trait Sealed {
+        fn to_address(&self) -> Result<Address, BindError>;
+    }
+
+    impl Sealed for Address {
+        fn to_address(&self) -> Result<Address, BindError> {
+            // The variants are public, so a name may be malformed.
+            self.to_string().parse()
+        }
+    }
+
+    impl Sealed for SocketAddr {
+        fn to_address(&self) -> Result<Address, BindError> {
+            Ok(Address::Tcp(*self))
+        }
+    }
+
+    impl Sealed for String {
+        fn to_address(&self) -> Result<Address, BindError> {
+            self.parse()
+        }
+    }
+
+    impl Sealed for str {
+        fn to_address(&self) -> Result<Address, BindError> {
+            self.parse()
+        }
+    }
+
+    impl Sealed for (IpAddr, u16) {
+        fn to_address(&self) -> Result<Address, BindError> {
+            Ok(Address::Tcp((*self).into()))
+        }
+    }
+
+    impl Sealed for (Ipv4Addr, u16) {
+        fn to_address(&self) -> Result<Address, BindError> {
+            Ok(Address::Tcp((*self).into()))
+        }
+    }
+
+    impl Sealed for (Ipv6Addr, u16) {
+        fn to_address(&self) -> Result<Address, BindError> {
+            Ok(Address::Tcp((*self).into()))
+        }
+    }
+
+    impl Sealed for (&str, u16) {
+        fn to_address(&self) -> Result<Address, BindError> {
+            let (host, port) = *self;
+            match host.parse::<IpAddr>() {
+                Ok(ip) => (ip, port).to_address(),
+                Err(_) => Ok(Address::Named(format!("{host}:{port}"))),
+            }
+        }
+    }
+
+    impl Sealed for (String, u16) {
+        fn to_address(&self) -> Result<Address, BindError> {
+            (self.0.as_str(), self.1).to_address()
+        }
+    }
+
+    impl<T: Sealed + ?Sized> Sealed for &T {
+        fn to_address(&self) -> Result<Address, BindError> {
+            (**self).to_address()
+        }
+    }
 }
 
 impl FromStr for Address {

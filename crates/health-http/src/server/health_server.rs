@@ -145,7 +145,8 @@ impl HealthServerBuilder {
         self
     }
 
-    /// Binds `address`, which is `HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`. Port 0 selects a free port.
+    /// Binds `address`, which is `HOST:PORT`, `[IPV6]:PORT`, `unix:PATH` or [a tuple](ToAddress) such as `(ip, port)`.
+    /// Port 0 selects a free port.
     ///
     /// - `localhost` listens on `127.0.0.1` and `[::1]` at the same port, if the machine has both.
     ///   [`local_addr`](HealthServer::local_addr) is the first.
@@ -157,7 +158,7 @@ impl HealthServerBuilder {
     ///
     /// Fails if the address is malformed, cannot be resolved, is in use, or may not be bound.
     pub fn bind(mut self, address: impl ToAddress) -> Result<HealthServer, BindError> {
-        let listener = Listener::bind(&address.to_string())?;
+        let listener = Listener::bind(&address)?;
         self.service.has_own_server = true;
         Ok(HealthServer {
             server: Server::new(listener, self.service.build(), self.limits),

@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::task::Poll;
 
-use super::address::{Address, resolve};
+use super::address::{Address, ToAddress, resolve};
 use super::connection::Socket;
 use super::error::BindError;
 use super::tcp_socket;
@@ -29,8 +29,8 @@ enum BoundSocket {
 
 impl Listener {
     /// Binds `address`, and listens.
-    pub(crate) fn bind(address: &str) -> Result<Self, BindError> {
-        match address.parse()? {
+    pub(crate) fn bind(address: &(impl ToAddress + ?Sized)) -> Result<Self, BindError> {
+        match address.to_address()? {
             Address::Tcp(address) => Self::bind_tcp(&[address]),
             Address::Named(name) => Self::bind_tcp(&resolve(&name)?),
             #[cfg(unix)]
@@ -42,8 +42,8 @@ impl Listener {
                 })
             }
             #[cfg(not(unix))]
-            Address::Unix(_) => Err(BindError::Unsupported {
-                address: address.to_owned(),
+            address @ Address::Unix(_) => Err(BindError::Unsupported {
+                address: address.to_string(),
             }),
         }
     }

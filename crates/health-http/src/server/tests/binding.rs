@@ -1,8 +1,8 @@
 //! Binding, apart from serving: addresses, errors, Unix sockets.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use crate::server::{BindError, Limits, Listener, Server};
+use crate::server::{BindError, Limits, Listener, Server, ToAddress};
 
 use super::client::Client;
 use super::harness::{TestService, bind, block_on};
@@ -31,6 +31,27 @@ fn localhost_is_served_on_ipv4_and_ipv6_at_one_port() {
         }
     }
     block_on(handle.close());
+}
+
+#[test]
+fn the_tuples_of_std_are_addresses() {
+    fn bound_ip(address: impl ToAddress) -> Result<IpAddr, BindError> {
+        let server = crate::HealthServer::builder(&health_core::Health::new()).bind(address)?;
+        Ok(server.local_addr().tcp().unwrap().ip())
+    }
+    let ipv4 = Ipv4Addr::LOCALHOST;
+    assert_eq!(bound_ip((ipv4, 0)).unwrap(), ipv4);
+    assert_eq!(bound_ip((IpAddr::V4(ipv4), 0)).unwrap(), ipv4);
+    assert_eq!(bound_ip(("localhost", 0)).unwrap(), ipv4);
+    assert_eq!(bound_ip((ipv4.to_string(), 0)).unwrap(), ipv4);
+    if has_ipv6() {
+        let ipv6 = Ipv6Addr::LOCALHOST;
+        assert_eq!(bound_ip((ipv6, 0)).unwrap(), ipv6);
+        assert_eq!(bound_ip(("::1", 0)).unwrap(), ipv6);
+    }
+    let taken = std::net::TcpListener::bind((ipv4, 0)).unwrap();
+    let error = bound_ip(("127.0.0.1", taken.local_addr().unwrap().port())).unwrap_err();
+    assert!(error.to_string().contains("is in use"), "{error}");
 }
 
 #[test]
