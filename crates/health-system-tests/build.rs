@@ -81,6 +81,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         "after_release.rs",
         block("docs/databases.md", "after_release")?,
     )?;
+    let streams = block("docs/tonic.md", "fn until_shutdown")?;
+    let reporter = block("docs/tonic.md", "fn report_readiness")?;
+    write("tonic.rs", export(&(streams + &reporter)))?;
     write("adopt.rs", block(WORKERS, "fn adopt")?)?;
     let tracker = block(WORKERS, "TaskTracker")?;
     write("tracker.rs", export(&tracker))?;

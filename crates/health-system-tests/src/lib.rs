@@ -44,6 +44,10 @@ pub mod readiness_budget {}
 #[cfg(doctest)]
 pub mod shutdown {}
 
+#[doc = include_str!("../../../docs/tonic.md")]
+#[cfg(doctest)]
+pub mod tonic {}
+
 #[doc = include_str!("../../../docs/workers.md")]
 #[cfg(doctest)]
 pub mod workers {}

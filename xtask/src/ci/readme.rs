@@ -25,6 +25,7 @@ const GROUPS: &[&[&str]] = &[
         "docs/lag.md",
         "docs/readiness-budget.md",
         "docs/shutdown.md",
+        "docs/tonic.md",
         "docs/workers.md",
     ],
 ];
@@ -58,7 +59,8 @@ fn run_program(sh: &Shell, binary: &Path, code: &str) -> Result<()> {
     );
     // No database listens there. A program with a critical check is then unhealthy but alive.
     let url = "postgres://127.0.0.1:1/none";
-    let _running = Example::start(sh, sh.cmd(binary).env("DATABASE_URL", url))?;
+    let variables = [("DATABASE_URL", url), ("GRPC_ADDRESS", "127.0.0.1:0")];
+    let _running = Example::start(sh, sh.cmd(binary).envs(variables))?;
     let is_critical = code.contains(".critical()");
     let path = if is_critical { "/livez" } else { "/health" };
     await_ok(ADDRESS, path, TIMEOUT)

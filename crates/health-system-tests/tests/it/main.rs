@@ -31,5 +31,6 @@ mod secrets;
 mod shutdown_guide;
 mod startup;
 mod streams;
+mod tonic_guide;
 mod twin;
 mod worker_guide;
