@@ -77,8 +77,7 @@ mod sealed {
 
     impl Sealed for Address {
         fn to_address(&self) -> Result<Address, BindError> {
-            // The variants are public, so a name may be malformed.
-            self.to_string().parse()
+            Ok(self.clone())
         }
     }
 

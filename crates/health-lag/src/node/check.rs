@@ -130,8 +130,13 @@ fn outcome(
     followers: &[FollowerStatus],
     needs_known_lag: bool,
 ) -> Outcome {
+    let is_awaited = |follower: &FollowerStatus| {
+        needs_known_lag
+            && follower.blocks_first_pass
+            && health_status(follower) != Status::Unhealthy
+    };
     let judge = |follower: &FollowerStatus| {
-        if needs_known_lag && follower.blocks_first_pass {
+        if is_awaited(follower) {
             Status::Unhealthy
         } else {
             health_status(follower)
@@ -147,7 +152,7 @@ fn outcome(
             source.status,
             format!("{}: {}", source.server, source.message),
         ),
-        (_, Some(follower)) if judge(follower) != health_status(follower) => (
+        (_, Some(follower)) if is_awaited(follower) => (
             Status::Unhealthy,
             format!("{follower}; waiting until the lag is known"),
         ),

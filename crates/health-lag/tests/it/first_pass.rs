@@ -55,7 +55,7 @@ async fn readiness_waits_until_the_lag_is_known() {
         (default().for_follower("b", delayed), HOUR, 0..400),
     ] {
         let ready = ready_seconds(&critical(options), 400, behind(lag)).await;
-        assert_eq!(ready, Vec::from_iter(expected), "{lag} s");
+        assert_eq!(ready, expected.collect::<Vec<_>>(), "{lag} s");
     }
 }
 
@@ -67,7 +67,7 @@ async fn a_follower_that_commits_every_5_s_is_ready_at_its_first_commit_unless_i
             Sample::new(HOUR + second, committed).report_interval(secs(5))
         };
         let ready = ready_seconds(&critical(LagOptions::new()), 60, sample).await;
-        assert_eq!(ready, Vec::from_iter(expected), "{lag} s");
+        assert_eq!(ready, expected.collect::<Vec<_>>(), "{lag} s");
     }
 }
 

@@ -206,7 +206,7 @@ impl PolledFollowers {
             self.report_shortage(state);
         }
         self.remove_unlisted(&named);
-        // A new history starts before the followers are measured, because a follower's first sample cannot start one.
+        // A new history starts before the followers are measured, because a new follower does not end a recent one.
         if let Some((position, epoch)) = readings.leader
             && let Some((last_position, last_epoch)) = state.leader_position.zip(state.epoch)
             && (epoch != last_epoch || position < last_position)

@@ -324,7 +324,8 @@ async fn a_leader_that_is_elected_again_raises_no_alert() {
     let pager =
         Pager::older_than_its_limit(OpenraftLeader::new(router.node(first).metrics())).await;
     for next in [first % 3 + 1, first] {
-        while router.leader() != Some(next) {
+        for elections in (0..).take_while(|_| router.leader() != Some(next)) {
+            assert!(elections < 100, "node {next} is not elected");
             router.node(next).trigger().elect().await.unwrap();
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
