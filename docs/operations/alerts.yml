@@ -151,7 +151,7 @@ groups:
   - name: health-worker
     rules:
       # At least 5 attempts, and more than a fifth, have not succeeded. The window is shorter than `for`, so that a burst
-      # leaves it before the alert fires: the retries of one bad job, or an outage of a few minutes.
+      # leaves it before the alert fires: the retries of one bad job, or an outage of less than 5 min.
       - alert: HealthWorkerAttemptsFailing
         expr: |
           (sum without (result) (increase(health_worker_attempts_total{result!="succeeded"}[10m])) >= 5)

@@ -18,6 +18,9 @@ mod guide {
     include!(concat!(env!("OUT_DIR"), "/tonic.rs"));
 }
 
+/// The service that the client asks for.
+const NAME: &str = "shop.v1.Orders";
+
 type Items = BoxStream<'static, Result<HealthCheckResponse, Status>>;
 
 /// An application that serves one stream. It borrows the generated code of the health protocol.
@@ -67,7 +70,11 @@ async fn stop_during_stream(
     let server = shutdown.serve(|stop| server.serve_with_incoming_shutdown(incoming, stop));
     let client = async {
         let mut client = HealthClient::new(endpoint.connect().await.unwrap());
-        let response = client.watch(HealthCheckRequest::default()).await;
+        let response = client
+            .watch(HealthCheckRequest {
+                service: NAME.into(),
+            })
+            .await;
         let mut stream = response.unwrap().into_inner();
         let mut items = Vec::new();
         loop {
@@ -103,7 +110,7 @@ async fn tonic_health_follows_our_verdict_and_its_watchers_do_not_delay_the_exit
     let health = Health::new();
     health.start().unwrap();
     let (reporter, service) = tonic_health::server::health_reporter();
-    let report = guide::report_readiness(health.clone(), reporter);
+    let report = guide::report_readiness(health.clone(), reporter, &["", NAME]);
     let ((), (mut items, _, exit_code)) =
         tokio::join!(report, stop_during_stream(&health, service));
     items.dedup();
