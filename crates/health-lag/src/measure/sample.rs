@@ -66,9 +66,10 @@ pub struct Sample {
 impl Sample {
     /// Creates a sample from the positions up to which the leader has written and the follower has applied.
     ///
-    /// Read `leader` from the leader itself, after `applied`. A follower can overtake a cached position, and then counts as
-    /// [ahead](crate::Condition::FollowerAhead). So pass a cached one as `leader.max(applied)`, which also hides a real
-    /// divergence. If you route reads or throttle writes, also mark that sample as [unproven](Self::unproven()).
+    /// Read `leader` from the leader itself, after `applied`. A follower can overtake a cached position, and then
+    /// counts as [ahead](crate::Condition::FollowerAhead). So pass a cached one as `leader.max(applied)`, which also
+    /// hides a real divergence. If you route reads or throttle writes, also mark that sample as
+    /// [unproven](Self::unproven()).
     pub fn new(leader: u64, applied: u64) -> Self {
         Self {
             leader,

@@ -41,9 +41,10 @@ impl LagMonitor {
     /// `informational` or `disabled`; the monitor still logs its alerts.
     ///
     /// A critical check does not pass for the first time while the evidence of a follower is
-    /// [incomplete](crate::Evidence::Incomplete), because that follower may be hours behind. So a steady lag of 15 s delays
-    /// readiness by 15 s, unless the server reports the lag. A follower that is delayed on purpose does not delay the start
-    /// if [`for_follower`](LagOptions::for_follower) gives it a higher warning limit than the monitor's.
+    /// [incomplete](crate::Evidence::Incomplete), because that follower may be hours behind. So a steady lag of 15 s
+    /// delays readiness by 15 s, unless the server reports the lag. A follower that is delayed on purpose does not
+    /// delay the start if [`for_follower`](LagOptions::for_follower) gives it a higher warning limit than the
+    /// monitor's.
     ///
     /// Add your sources and followers before the node starts, because the check is healthy while it has none.
     ///
