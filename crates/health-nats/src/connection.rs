@@ -215,15 +215,21 @@ impl Connector {
                 (options.add_root_certificates(PathBuf::new()), Some(problem))
             }
         };
-        if requires_tls(&self.servers) {
-            options = options.require_tls(true);
+        let needs_tls = requires_tls(&self.servers);
+        // The client takes any TLS setting as a demand for TLS. Ours are only for a server that requires it.
+        if !needs_tls && (self.options.is_none() || tls_problem.is_some()) {
+            options = options.tls_optional();
         }
         let options = &options;
         let tls_problem = &tls_problem;
         connect_to_any(&self.servers, |server| async move {
-            let connected = server.connect(options.clone()).await;
+            let mut options = options.clone();
+            if needs_tls && !server.address.tls_required() {
+                options = options.require_tls(true);
+            }
+            let connected = server.connect(options).await;
             connected.map_err(|error| match (error.kind(), tls_problem) {
-                (ConnectErrorKind::Tls, Some(problem)) => {
+                (ConnectErrorKind::Tls | ConnectErrorKind::Configuration, Some(problem)) => {
                     ServerError::new(ErrorKind::Tls).quoting(problem)
                 }
                 _ => connect_error(&error),

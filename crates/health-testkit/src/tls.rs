@@ -64,7 +64,8 @@ pub fn verifies_the_server(
             for (authority, name, refusal) in [
                 (&trusted, "localhost", None),
                 (&unknown, "localhost", Some("UnknownIssuer")),
-                (&trusted, "other", Some("not valid for name")),
+                // rustls continues with `name "localhost"`, and async-nats with `"localhost"`.
+                (&trusted, "other", Some("not valid for ")),
             ] {
                 let server = start(Files::new(authority, name));
                 for check in checks(&format!("localhost:{}", server.port)) {

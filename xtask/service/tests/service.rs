@@ -109,6 +109,13 @@ async fn nats_fails_only_if_the_server_requires_tls() {
         |server: &Server| NatsCheck::connect(&format!("127.0.0.1:{}", server.port)).unwrap();
     let plain = start(None);
     passes(check(&plain)).await;
+    let with_options = |requires_tls| {
+        let options = health_nats::async_nats::ConnectOptions::new().require_tls(requires_tls);
+        let url = format!("127.0.0.1:{}", plain.port);
+        NatsCheck::new(health_nats::ConnectionSource::connect_with(&url, options).unwrap())
+    };
+    passes(with_options(false)).await;
+    assert_run_unhealthy(with_options(true), FEATURES).await;
     let encrypted = start(Some(Files::new(&Authority::new(), "localhost")));
     assert_run_unhealthy(check(&encrypted), FEATURES).await;
 }

@@ -62,6 +62,27 @@ async fn one_tls_url_rules_out_plain_text() {
 }
 
 #[tokio::test]
+async fn the_options_of_the_service_decide_whether_tls_is_optional() {
+    let authority = Authority::new();
+    let files = Files::new(&authority, "localhost");
+    let strict = ConnectOptions::new().add_root_certificates((&files.root).into());
+    let optional = strict.clone().tls_optional();
+    let plain = crate::start(&[]);
+    let encrypted = start(files, false);
+    let check =
+        |url: &str, options| NatsCheck::new(ConnectionSource::connect_with(url, options).unwrap());
+    assert_run_unhealthy(check(&url(&plain), strict), "has no TLS connection").await;
+    passes(check(&url(&plain), optional.clone())).await;
+    passes(check(
+        &format!("tls://localhost:{}", encrypted.port),
+        optional.clone(),
+    ))
+    .await;
+    let url = format!("tls://127.0.0.1:{}", plain.port);
+    assert_run_unhealthy(check(&url, optional), "has no TLS connection").await;
+}
+
+#[tokio::test]
 async fn a_private_authority_and_a_client_certificate() {
     let authority = Authority::new();
     let server = start(Files::new(&authority, "localhost"), true);
