@@ -77,16 +77,19 @@ fn every_alert_has_its_series_and_labels() {
     let checks = ["--file-check", &critical, "--file-check", &other];
     // Only a polled source has `health_lag_source_up`.
     let source = format!("--check=queue=redis://{}", free_address());
-    let node = Node::start(&[&checks[..], &[&source, "--apply-time=1s"]].concat());
+    let node = Node::start(&[&checks[..], &[&source, "--apply-time=1s", "--job-time=1s"]].concat());
     let store = format!("sqlite:{}", directory.path("cluster.db").display());
     let replicas = Replicas::start(&store, "5s");
     // A check that fails on several members is an incident.
     for replica in &replicas.0 {
         std::fs::remove_file(replica.database.path()).unwrap();
     }
-    let member = format!("127.0.0.1:{}", replicas.0[0].process.port);
-    let mut prometheus =
-        Prometheus::with_prober(&[host(&node), &member], &free_address(), &directory);
+    // Only the leader counts the attempts of a job.
+    let ports = replicas.0.iter().map(|replica| replica.process.port);
+    let members: Vec<_> = ports.map(|port| format!("127.0.0.1:{port}")).collect();
+    let mut targets = vec![host(&node)];
+    targets.extend(members.iter().map(String::as_str));
+    let mut prometheus = Prometheus::with_prober(&targets, &free_address(), &directory);
     let mut selected = 0;
     // These members have none of the faults, so the filter is only compared with their names.
     let faults = [Incident::DIGEST, Incident::QUORUM, Incident::SPLIT_BRAIN].join("|");
