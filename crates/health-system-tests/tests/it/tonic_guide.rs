@@ -111,9 +111,7 @@ async fn tonic_health_follows_our_verdict_and_its_watchers_do_not_delay_the_exit
     health.start().unwrap();
     let (reporter, service) = tonic_health::server::health_reporter();
     let report = guide::report_readiness(health.clone(), reporter, &["", NAME]);
-    let ((), (mut items, _, exit_code)) =
-        tokio::join!(report, stop_during_stream(&health, service));
-    items.dedup();
+    let ((), (items, _, exit_code)) = tokio::join!(report, stop_during_stream(&health, service));
     assert_eq!(items, [ServingStatus::Serving, ServingStatus::NotServing]);
     assert_eq!(exit_code, 0);
 }
