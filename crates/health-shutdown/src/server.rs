@@ -1,5 +1,7 @@
 //! Runs a server until the shutdown has drained it.
 
+mod thread;
+
 use std::panic::resume_unwind;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -55,14 +57,17 @@ pub(crate) fn spawn<S, E>(
         stopped: Box::pin(shutdown.intake_closed.clone().cancelled_owned()),
         _dropped: dropped.clone().drop_guard(),
     };
-    let server = server(signal).into_future();
+    // Boxed, or each of the futures around it would hold a copy of a large server.
+    let server = Box::pin(server(signal).into_future());
     if dropped.is_cancelled() {
         shutdown.log.write(|| tracing::warn!("{SIGNAL_IGNORED}"));
     }
     let handle = Arc::downgrade(shutdown);
     let subject = format!("server `{name}`");
     let task = AbortOnDropHandle::new(runtime.spawn(async move {
-        let result = catch_panic(|| async { task_result(server.await) }).await;
+        let result = thread::run(catch_panic(|| async { task_result(server.await) }))
+            .await
+            .unwrap_or_else(|error| Ok(Err(format!("cannot start a thread: {error}"))));
         let Some(shutdown) = handle.upgrade() else {
             return result;
         };

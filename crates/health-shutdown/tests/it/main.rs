@@ -29,6 +29,7 @@ mod log;
 mod log_crate;
 mod loops;
 mod panics;
+mod server_thread;
 mod servers;
 mod startup;
 mod steps;
