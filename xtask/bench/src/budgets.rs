@@ -54,6 +54,8 @@ pub(crate) const FLOOD_FAILURES: Figure =
 /// A quarter of the kubelet's default timeout.
 pub(crate) const FLOOD_LATENCY: Figure =
     figure("flood of connections: good probes, p99", 250.0, "ms");
+pub(crate) const BUSY_PROBE: Figure =
+    without_budget("busy runtime: a probe on a new connection, median", "ms");
 pub(crate) const SIGTERM: Figure = figure("SIGTERM to readiness 503, p99", 10.0, "ms");
 /// The watchdog's margin of 500 ms, and 100 ms to write the report and exit.
 pub(crate) const DEADLINE: Figure = figure(

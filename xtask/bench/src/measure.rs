@@ -1,6 +1,7 @@
 //! The list of measurements. Each is the function `run` of the module with its name.
 
 mod binary;
+mod busy;
 mod clean_clone;
 mod config;
 mod deadline;
@@ -38,6 +39,7 @@ pub(crate) const ALL: &[Measurement] = &[
     ("costs", "metrics", metrics::run),
     ("costs", "lag", lag::run),
     ("reliability", "flood", flood::run),
+    ("reliability", "busy", busy::run),
     ("reliability", "sigterm", sigterm::run),
     ("reliability", "deadline", deadline::run),
     ("cluster", "defaults", defaults::run),
