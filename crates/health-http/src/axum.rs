@@ -1,5 +1,7 @@
 //! Mounts health in an [axum](https://docs.rs/axum) application: see [`RouterExt::with_health`].
 
+use std::collections::BTreeSet;
+
 use ::axum::Router;
 use ::axum::extract::{MatchedPath, Request};
 use ::axum::routing::any_service;
@@ -9,7 +11,7 @@ use tower_layer::Layer;
 use crate::drain::DrainLayer;
 use crate::service::HealthService;
 
-/// All paths of a [`HealthService`].
+/// The built-in paths of a [`HealthService`].
 const PATHS: [&str; 33] = [
     "/health",
     "/health/ready",
@@ -109,8 +111,7 @@ impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {
         // Each call of `Router::layer` makes every request clone the application's layers once more. So there is only
         // one, and the routes below, which it does not reach, are drained separately.
         let mut router = self.layer((drain.clone(), warn));
-        for path in PATHS {
-            let path = format!("{}{path}", service.prefix());
+        for path in paths(&service) {
             if service.is_mounted_at(&path) {
                 // Unlike `get_service`, this yields to a `GET` route of the application instead of panicking.
                 router = router.route(&path, any_service(drain.layer(service.clone())));
@@ -118,6 +119,12 @@ impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {
         }
         router
     }
+}
+
+/// The paths that `service` may serve. A custom path may repeat a built-in one, and axum accepts each only once.
+fn paths(service: &HealthService) -> BTreeSet<String> {
+    let built_in = PATHS.map(|path| format!("{}{path}", service.prefix()));
+    service.custom_paths().cloned().chain(built_in).collect()
 }
 
 /// Warns if a request for an endpoint has reached a route of the application.

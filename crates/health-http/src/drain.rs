@@ -26,7 +26,9 @@ const MAX_SILENCE: Duration = Duration::from_secs(2);
 /// do the same.
 ///
 /// - Until the startup tasks of `health-shutdown` have succeeded, requests get 503 with `Retry-After`. The gRPC health
-///   service is exempt, and so is a `GET` of a path that ends like a probe's, such as `/internal/livez`.
+///   service is exempt, and so is a `GET` of a path that ends like a probe's, such as `/internal/livez`. On its own,
+///   this layer does not know a path that you add with [`probe_at`](crate::HealthServiceBuilder::probe_at), and refuses
+///   it like any other.
 /// - While the node is stopping, each HTTP/1 response has `Connection: close`. Clients then open new connections,
 ///   which the load balancer sends elsewhere. Without it a client may send a request on a connection that the server
 ///   is closing, and lose it. HTTP/2 uses `GOAWAY` instead. Upgrades and `CONNECT` tunnels are not affected.

@@ -41,7 +41,8 @@
 //! | `/metrics` | the node's [metrics](HealthCollector) and those of your [registries](HealthServiceBuilder::registry), for Prometheus |
 //!
 //! The endpoints accept GET and HEAD, and you can move them all under a [prefix](HealthServiceBuilder::prefix). A
-//! [`HealthServer`] also serves the paths without the leading `/health`, with the report at `/`.
+//! [`HealthServer`] also serves the paths without the leading `/health`, with the report at `/`. To keep a path that your
+//! load balancer already probes, use [`probe_at`](HealthServiceBuilder::probe_at).
 //!
 //! `/health/`, `/healthz/`, `/readyz/`, `/livez/` and `/startupz/` are served too. Any other path with a trailing
 //! slash, such as `/live/`, is left to the application.

@@ -4,6 +4,7 @@ mod access;
 mod builder;
 pub(crate) mod token;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::sync::Arc;
@@ -64,6 +65,8 @@ struct Inner {
     has_own_server: bool,
     /// Empty, or a path without a slash at the end.
     prefix: String,
+    /// The paths that `probe_at` has added. The prefix does not apply to them.
+    custom_paths: BTreeMap<String, Probe>,
     #[cfg(any(feature = "actix", feature = "axum"))]
     warned_hidden: std::sync::Once,
     #[cfg(feature = "prometheus")]
@@ -98,8 +101,7 @@ impl HealthService {
     /// Use this where a tower service does not fit, such as in a synchronous handler. It runs no check, and does not
     /// read the body of the request.
     pub fn respond<B>(&self, request: &Request<B>) -> Response<Body> {
-        let path = request.uri().path().strip_prefix(&self.inner.prefix);
-        let route = path.and_then(route);
+        let route = self.inner.route(request.uri().path());
         let mut response = self.inner.respond(request, route);
         // A `HealthServer` has no middleware that could read the extension.
         if !self.inner.has_own_server {
@@ -123,6 +125,11 @@ impl HealthService {
         &self.inner.prefix
     }
 
+    #[cfg(feature = "axum")]
+    pub(crate) fn custom_paths(&self) -> impl Iterator<Item = &String> {
+        self.inner.custom_paths.keys()
+    }
+
     /// Whether `path` belongs to this service instead of the application.
     pub(crate) fn is_mounted_at(&self, path: &str) -> bool {
         /// The first segments of the paths. Short forms such as `/events` belong to the application.
@@ -130,6 +137,9 @@ impl HealthService {
             "actuator", "health", "healthz", "live", "livez", "metrics", "ready", "readyz",
             "startup", "startupz",
         ];
+        if self.inner.custom_paths.contains_key(path) {
+            return true;
+        }
         let Inner { access, prefix, .. } = &*self.inner;
         let Some(path) = path.strip_prefix(prefix) else {
             return false;
@@ -153,15 +163,29 @@ impl HealthService {
     #[cfg(any(feature = "actix", feature = "axum"))]
     pub(crate) fn warn_hidden(&self, path: &str) {
         self.inner.warned_hidden.call_once(|| {
+            let remedy = if self.inner.custom_paths.contains_key(path) {
+                "remove the route"
+            } else {
+                "remove the route, or give the endpoints a prefix"
+            };
             tracing::warn!(
                 path,
-                "an application route hides a health endpoint; remove the route, or give the endpoints a prefix"
+                "an application route hides a health endpoint; {remedy}"
             );
         });
     }
 }
 
 impl Inner {
+    fn route<'a>(&self, path: &'a str) -> Option<Route<'a>> {
+        match self.custom_paths.get(path) {
+            // As a `Route::Probe`, the report would be exempt from `require_token`.
+            Some(Probe::Health) => Some(Route::Report),
+            Some(&probe) => Some(Route::Probe(probe)),
+            None => path.strip_prefix(&self.prefix).and_then(route),
+        }
+    }
+
     fn respond<B>(&self, request: &Request<B>, route: Option<Route<'_>>) -> Response<Body> {
         // Other servers have rules of their own for `Host`, and HTTP/2 does not have it.
         if self.has_own_server

@@ -1,8 +1,9 @@
 //! The options of a health service.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use health_core::Health;
+use health_core::{Health, Probe};
 #[cfg(feature = "prometheus")]
 use prometheus::Registry;
 
@@ -35,6 +36,7 @@ pub struct HealthServiceBuilder {
     live_fails_while_stopping: bool,
     default_format: Format,
     prefix: String,
+    custom_paths: BTreeMap<String, Probe>,
     access: AccessPolicy,
     pub(crate) has_own_server: bool,
     /// The registries of the application.
@@ -51,6 +53,7 @@ impl HealthServiceBuilder {
             live_fails_while_stopping: false,
             default_format: Format::Native,
             prefix: String::new(),
+            custom_paths: BTreeMap::new(),
             access: AccessPolicy {
                 status_only: true,
                 tokens: Vec::new(),
@@ -94,13 +97,53 @@ impl HealthServiceBuilder {
         self
     }
 
-    /// Moves all endpoints under `prefix`, so that they do not collide with the application's routes.
+    /// Moves the built-in paths under `prefix`, so that they do not collide with the application's routes.
     ///
     /// With `/internal`, the paths are `/internal/health`, `/internal/readyz`, `/internal/metrics` and so on. Leading
     /// and trailing slashes are optional.
     pub fn prefix(mut self, prefix: &str) -> Self {
         let segments = prefix.split('/').filter(|segment| !segment.is_empty());
         self.prefix = segments.flat_map(|segment| ["/", segment]).collect();
+        self
+    }
+
+    /// Serves `probe` at `path` too, for a load balancer or a platform that already probes that path.
+    ///
+    /// **Remove the application's old handler for that path.** Otherwise the handler keeps responding, and a warning is
+    /// logged. It would then pass even during the startup tasks and the shutdown.
+    ///
+    /// Like the probe's built-in paths, this one responds during the startup tasks, needs no token, and is counted under
+    /// the probe's label in the metrics. [`Probe::Health`] serves the report, which
+    /// [`require_token`](Self::require_token) still protects.
+    ///
+    /// A request must match `path` exactly, although you may omit its leading slash here. The [`prefix`](Self::prefix)
+    /// does not move it, but axum's `nest` does. It overrides a built-in path such as `/health`, or an earlier call with
+    /// the same path. The other built-in paths remain.
+    ///
+    /// # Panics
+    ///
+    /// Panics unless `path` consists of ASCII letters, digits and `/-._~`, so that no router takes it for a pattern.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use health_core::{Health, Probe};
+    /// use health_http::{HealthService, http::Request};
+    ///
+    /// let service = HealthService::builder(&Health::new()).probe_at("/ping", Probe::Ready).build();
+    /// let response = service.respond(&Request::get("/ping").body(())?);
+    /// assert_eq!(response.status(), 503); // still starting
+    /// # Ok::<(), health_http::http::Error>(())
+    /// ```
+    #[track_caller]
+    pub fn probe_at(mut self, path: &str, probe: Probe) -> Self {
+        let is_literal = |c: char| c.is_ascii_alphanumeric() || "/-._~".contains(c);
+        assert!(
+            path.chars().all(is_literal),
+            "cannot serve a probe at {path:?}; expected only ASCII letters, digits and `/-._~`"
+        );
+        let path = format!("/{}", path.trim_start_matches('/'));
+        self.custom_paths.insert(path, probe);
         self
     }
 
@@ -209,6 +252,7 @@ impl HealthServiceBuilder {
             live_fails_while_stopping: self.live_fails_while_stopping,
             has_own_server: self.has_own_server,
             prefix: self.prefix,
+            custom_paths: self.custom_paths,
             #[cfg(any(feature = "actix", feature = "axum"))]
             warned_hidden: std::sync::Once::new(),
         };

@@ -4,19 +4,16 @@
     reason = "tests: a helper that panics fails the test that called it"
 )]
 
-use actix_web::test::{TestRequest, call_service, init_service};
-use actix_web::{App, web};
 use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
 use health_core::integration::startup_gate;
-use health_core::{Health, Reporter, ReporterSpec};
-use health_http::actix::HealthMiddleware;
 use health_http::axum::RouterExt;
 use health_http::{DrainLayer, HealthServer, HealthService, Token};
 use tower::ServiceExt;
 
 use crate::client::get;
+use crate::frameworks::{FALLBACK, actix_status, axum_app, axum_status, unhealthy_node};
 
 /// The paths, and their status codes on a node that has started and is unhealthy.
 const SERVED: [(&str, u16); 5] = [
@@ -39,37 +36,6 @@ const NOT_SERVED: [&str; 11] = [
     "/health//",
     "/readyz//",
 ];
-
-/// The status code of the application's fallback. No endpoint responds with it.
-const FALLBACK: u16 = 202;
-
-fn unhealthy_node() -> (Health, Reporter) {
-    let health = Health::new();
-    let spec = ReporterSpec::new("db").critical();
-    let db = health.register_reporter(spec).unwrap();
-    health.start().unwrap();
-    db.set_healthy();
-    db.set_unhealthy("connection refused");
-    (health, db)
-}
-
-fn axum_app() -> Router {
-    Router::new().fallback(async || axum::http::StatusCode::ACCEPTED)
-}
-
-async fn axum_status(app: &Router, path: &str) -> u16 {
-    let request = Request::get(path).body(Body::empty()).unwrap();
-    let response = app.clone().oneshot(request).await.unwrap();
-    response.status().as_u16()
-}
-
-#[expect(clippy::future_not_send, reason = "actix-web's services are not Send")]
-async fn actix_status(endpoints: &HealthService, path: &str) -> u16 {
-    let app = App::new().default_service(web::to(actix_web::HttpResponse::Accepted));
-    let app = init_service(app.wrap(HealthMiddleware::new(endpoints.clone()))).await;
-    let response = call_service(&app, TestRequest::with_uri(path).to_request()).await;
-    response.status().as_u16()
-}
 
 /// Each path, with the status code `otherwise` for those that are not served.
 fn cases(otherwise: u16) -> impl Iterator<Item = (&'static str, u16)> {
