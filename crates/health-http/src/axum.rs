@@ -67,13 +67,19 @@ pub trait RouterExt: sealed::Sealed {
     /// `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if the application serves
     /// them.
     ///
-    /// If the application has a `GET` route at the path of an endpoint, it keeps that route, and the first request to
-    /// it logs a warning.
+    /// If the application has a plain `GET` route at the path of an endpoint, it keeps that route, and the first request
+    /// to it logs a warning.
     ///
     /// # Panics
     ///
-    /// Panics if the application has a route for all methods at the path of an endpoint. To keep both, set a
-    /// [prefix](crate::HealthServiceBuilder::prefix).
+    /// Panics if the router already handles all methods at the path of an endpoint. That is the case with:
+    ///
+    /// - an `any` route, `route_service` or `nest_service` at that path;
+    /// - a route at that path that has a fallback, such as the router's `method_not_allowed_fallback`;
+    /// - an earlier call of `with_health`.
+    ///
+    /// The message is axum's, usually "Cannot merge two `MethodRouter`s that both have a fallback". Remove the route, or
+    /// move the built-in paths under a [prefix](crate::HealthServiceBuilder::prefix).
     ///
     /// # Examples
     ///
@@ -99,6 +105,7 @@ mod sealed {
 }
 
 impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {
+    #[track_caller]
     fn with_health(self, endpoints: impl Into<HealthService>) -> Self {
         let service = endpoints.into();
         let hidden = service.clone();

@@ -6,6 +6,7 @@
     reason = "tests: a helper that panics fails the test that called it"
 )]
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -13,8 +14,9 @@ use ::axum::body::Body;
 use ::axum::extract::State;
 use ::axum::http::{Request, StatusCode};
 use ::axum::middleware::map_request;
-use ::axum::routing::{get, post};
+use ::axum::routing::{any, get, post};
 use ::axum::{Extension, Router};
+use health_core::integration::panic_text;
 use health_core::{CheckExt, Health};
 use health_http::axum::RouterExt;
 use health_http::{Format, HealthService, Token};
@@ -285,4 +287,25 @@ async fn a_request_clones_the_layers_of_the_application_as_often_as_behind_one_l
         clones(app.with_health(&node().await)).await,
         behind_one_layer
     );
+}
+
+#[test]
+fn a_route_for_all_methods_panics_unless_the_endpoints_have_a_prefix() {
+    const FALLBACKS: &str = "Cannot merge two `MethodRouter`s that both have a fallback";
+    const CONFLICT: &str = "conflict with previously registered route";
+    let health = Health::new();
+    let app = Router::<()>::new;
+    let own = app().route("/health", get("own"));
+    for (app, expected) in [
+        (own.method_not_allowed_fallback("no"), FALLBACKS),
+        (app().route("/health", any("own")), FALLBACKS),
+        (app().with_health(&health), FALLBACKS),
+        (app().route_service("/health", get("own")), CONFLICT),
+        (app().nest_service("/health", get("own")), CONFLICT),
+    ] {
+        let mount = AssertUnwindSafe(|| app.clone().with_health(&health));
+        let message = panic_text(&*catch_unwind(mount).unwrap_err());
+        assert!(message.contains(expected), "{message}");
+        let _ = app.with_health(HealthService::builder(&health).prefix("/ops"));
+    }
 }
