@@ -1,11 +1,13 @@
 //! Replication slots: what their consumers have confirmed, and how much of the log they retain.
 
+use std::collections::HashMap;
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidSettings;
+use health_checks::server;
 use health_core::integration::lock;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, Sample, SourceError};
 
@@ -15,6 +17,9 @@ use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// How often a logical consumer confirms by default: `pg_recvlogical`, the JDBC driver, and an idle subscriber.
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long a copy still counts after a poll has seen it. Between two tables, no slot shows it for up to a second.
+const COPY_GAP: Duration = Duration::from_secs(5);
 
 /// Short-lived slots are left out: those of one session, and those with which a subscriber copies a
 /// table. The last column is true during such a copy.
@@ -44,15 +49,22 @@ const SQL: &str = concat!(
 /// so only their lag counts. [Limits on the backlog](health_lag::LagOptions::warning_backlog) apply to the
 /// retained bytes.
 ///
-/// While a subscriber copies a table, the check is degraded, because a copy that keeps failing looks like one that
-/// takes long. No subscriber of that database is proven meanwhile: the primary does not know which subscription a copy
-/// belongs to. The slot of a copy is not listed, even if it has been abandoned and retains the log.
-///
 /// The server retains the log for a slot without a consumer; a remark says how much. A slot that has lost its log has
 /// no data. A slot that is dropped, or lost in a failover, raises an alert if fewer slots remain than are required, or
 /// if it is [expected](health_lag::Poller::expect_follower) by name. Its details are `type`, `active`, `retained_bytes` (the log
 /// that is kept for the slot), and from PostgreSQL 13 on `wal_status` and, with `max_slot_wal_keep_size`, `safe_bytes`
 /// (how much more may be written before the slot loses its log; negative if it can lose it at any time).
+///
+/// # A new subscriber
+///
+/// **Before a cutover to a new subscriber, every row of its `pg_subscription_rel` must be in the `r` state.** Until then
+/// this source may report it as caught up although rows are missing. The primary cannot see a copy that has not begun,
+/// and a monitor that has just started may have seen none.
+///
+/// When a poll sees the copy of a table, and for 5 s afterwards, no subscriber of that database is proven: the primary
+/// does not know which subscription a copy belongs to. The throttle then pauses, and routing avoids those subscribers.
+/// The check is degraded, because a copy that keeps failing looks like one that takes long. The slot of a copy is not
+/// listed, even if it has been abandoned and retains the log.
 ///
 /// # Examples
 ///
@@ -76,6 +88,8 @@ pub struct PostgresSlots {
     slots: usize,
     logical_only: bool,
     flush: Mutex<FlushPosition>,
+    /// For each slot, when a poll last saw a copy in its database.
+    copies: Mutex<HashMap<String, Instant>>,
 }
 
 impl PostgresSlots {
@@ -88,6 +102,7 @@ impl PostgresSlots {
             slots,
             logical_only: false,
             flush: Mutex::default(),
+            copies: Mutex::default(),
         }
     }
 
@@ -109,14 +124,20 @@ impl PostgresSlots {
         self
     }
 
-    fn readings(&self, rows: &[TextRow]) -> Result<Readings, SourceError> {
+    fn readings(&self, rows: &[TextRow], now: Instant) -> Result<Readings, SourceError> {
         let (primary, slots) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
         let mut readings = Readings::new().leader(end, timeline);
         let flush = &mut *lock(&self.flush);
         flush.observe(end, text(primary, 2)?.unwrap_or_default());
+        let mut copies = lock(&self.copies);
+        copies.retain(|_, seen| now.duration_since(*seen) < COPY_GAP);
         for row in slots {
-            let slot = Slot::read(row)?;
+            let mut slot = Slot::read(row)?;
+            if slot.is_copying {
+                copies.insert(slot.name.to_owned(), now);
+            }
+            slot.is_copying = copies.contains_key(slot.name);
             if slot.is_logical || !self.logical_only {
                 readings = readings.follower(slot.reading(end, timeline, flush));
             }
@@ -133,7 +154,7 @@ impl LagSource for PostgresSlots {
 
     async fn poll(&self) -> Result<Readings, SourceError> {
         let rows = query(&self.source, SQL, Target::Primary).await?;
-        self.readings(&rows)
+        self.readings(&rows, server::now())
     }
 }
 
@@ -243,7 +264,8 @@ mod tests {
 
     fn read(columns: Columns) -> Result<Readings, SourceError> {
         let source = PostgresSlots::connect("host=db01", 1).unwrap();
-        source.readings(&[[row(&columns), row(&["", "", "f"])].concat(), primary_row()])
+        let slot = [row(&columns), row(&["", "", "f"])].concat();
+        source.readings(&[slot, primary_row()], server::now())
     }
 
     #[test]
@@ -330,12 +352,28 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_of_a_table_is_reported() {
-        let slot = row(&[
-            "a", "logical", "t", "0/80", "0/100", "", "", "pgoutput", "", "t",
-        ]);
-        let source = PostgresSlots::connect("host=db01", 1).unwrap();
-        let readings = source.readings(&[slot, primary_row()]).unwrap();
-        assert!(readings.followers()[0].sample.as_ref().unwrap().copying);
+    fn a_copy_counts_for_five_more_seconds_and_only_in_its_database() {
+        let slot = |name, sees_copy| {
+            row(&[
+                name, "logical", "t", "0/80", "0/100", "", "", "pgoutput", "", sees_copy,
+            ])
+        };
+        let source = PostgresSlots::connect("host=db01", 2).unwrap();
+        let origin = server::now();
+        for (second, sees_copy, expected) in [
+            (0, "f", false),
+            (1, "t", true),
+            (2, "f", true),
+            (3, "t", true),
+            (7, "f", true),
+            (8, "f", false),
+        ] {
+            let rows = [slot("a", sees_copy), slot("elsewhere", "f"), primary_row()];
+            let now = origin + Duration::from_secs(second);
+            let readings = source.readings(&rows, now).unwrap();
+            let followers = readings.followers().iter();
+            let copying = followers.map(|follower| follower.sample.as_ref().unwrap().copying);
+            assert!(copying.eq([expected, false]), "at {second} s");
+        }
     }
 }

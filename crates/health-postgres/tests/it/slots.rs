@@ -2,7 +2,7 @@
 
 use health_postgres::lag::PostgresSlots;
 use health_testkit::harness::{WAIT_LIMIT, until_async};
-use health_testkit::lag::{Pager, Routed};
+use health_testkit::lag::{Pager, Polled, Routed};
 use health_testkit::postgres::{admin, admin_address, end, start};
 use health_testkit::server::Server;
 use tokio::time::Instant;
@@ -57,6 +57,42 @@ async fn a_subscription_is_degraded_until_it_has_copied_its_tables() {
     .await;
     pager.check_says("healthy: shop: caught up").await;
     pager.assert_quiet();
+    end(subscriber);
+    end(publisher);
+}
+
+#[tokio::test]
+async fn a_copy_counts_until_its_last_table_has_arrived() {
+    const TABLES: usize = 12;
+    let for_each_table = |sql: &str| -> String {
+        (0..TABLES)
+            .map(|number| sql.replace("{}", &format!("t{number}")))
+            .collect()
+    };
+    let publisher = start_with_logical_log().await;
+    let subscriber = start().await;
+    let on_publisher = admin(publisher.port).await;
+    let on_subscriber = admin(subscriber.port).await;
+    set(&on_subscriber, "max_sync_workers_per_subscription", "1").await;
+    let create = for_each_table("CREATE TABLE {} (id int PRIMARY KEY);");
+    let insert = for_each_table("INSERT INTO {} VALUES (1);");
+    let publish = format!("{create} {insert} CREATE PUBLICATION shop FOR ALL TABLES");
+    run(&on_publisher, &publish).await;
+    run(&on_subscriber, &create).await;
+    // These uncommitted rows hold up the first table until a poll has seen its copy.
+    let blocker = admin(subscriber.port).await;
+    run(&blocker, &format!("BEGIN; {insert}")).await;
+    let address = admin_address(publisher.port);
+    let subscribe = format!("CREATE SUBSCRIPTION shop CONNECTION '{address}' PUBLICATION shop");
+    run(&on_subscriber, &subscribe).await;
+
+    let source = Polled::new("shop", PostgresSlots::connect(&address, 1).unwrap());
+    source.sample("the copy", |sample| sample.copying).await;
+    run(&blocker, "ROLLBACK").await;
+    source.sample("its end", |sample| !sample.copying).await;
+    let copied = "SELECT FROM pg_subscription_rel WHERE srsubstate IN ('s', 'r')";
+    let copied = on_subscriber.query(copied, &[]).await.unwrap();
+    assert_eq!(copied.len(), TABLES);
     end(subscriber);
     end(publisher);
 }
