@@ -36,6 +36,9 @@ fn member_row(member: Member, leader: Option<&String>) -> Row {
     let mut row = Row::new(member.id).status(member.status);
     if !member.failing.is_empty() {
         row = row.message(format!("failing: {}", member.failing.join(", ")));
+    } else if member.status == CheckStatus::Unhealthy && !member.critical.is_empty() {
+        // A check that waits for evidence makes its member unhealthy without failing.
+        row = row.message(format!("waiting for: {}", member.critical.join(", ")));
     }
     if member.maintenance.is_some() && member.status == CheckStatus::Healthy {
         row = row

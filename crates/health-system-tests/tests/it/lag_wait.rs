@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use health_cluster::{Budget, Cluster, MemoryStore, Recovery};
+use health_core::integration::extension_sections;
 use health_core::{Aggregation, CheckExt, Group, Health, Probe, Registration, ReporterSpec};
 use health_lag::{LagMonitor, LagOptions, Sample};
 use health_shutdown::{CriticalPolicy, Shutdown};
@@ -214,5 +215,21 @@ async fn a_budget_decides_on_a_wait_that_begins_after_the_start() {
         sleep(30 * SECOND).await;
         stay_behind(&replicas[..waiting], 60).await;
         assert_eq!(replicas[0].health.verdict(Probe::Ready).passing, is_ready);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_page_of_the_cluster_tells_a_wait_from_a_fault() {
+    for (seconds, expected) in [(60, "waiting for: lag"), (400, "failing: lag")] {
+        let replicas = start_cluster(|check| check).await;
+        stay_behind(&replicas[..1], seconds).await;
+        let sections = extension_sections(&replicas[1].health);
+        let members = sections
+            .values()
+            .flatten()
+            .find(|section| section.title == "Members");
+        let rows = &members.unwrap().rows;
+        assert_eq!(rows[0].message, expected);
+        assert_eq!(rows[1].message, "");
     }
 }
