@@ -166,9 +166,9 @@ pub use cluster::Cluster;
 #[doc(no_inline)]
 pub use health_core::extension::{RecoveryAction, Symptom};
 #[doc(inline)]
-pub use health_core::integration::{TaskOutput, Worker};
-#[doc(inline)]
 pub use health_core::model::Budget;
+#[doc(inline)]
+pub use health_core::worker::{TaskOutput, Worker};
 pub use incidents::incident::Incident;
 pub use leader::job::{Interrupted, Job, JobBuilder, JobError, Round};
 pub use membership::discovery::Discovery;

@@ -59,6 +59,7 @@
 
 mod check;
 mod clock;
+mod convert;
 mod driver;
 mod engine;
 mod error;
@@ -75,6 +76,7 @@ mod startup_gate;
 mod sync;
 mod validate;
 mod verdict;
+pub mod worker;
 
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -3,8 +3,9 @@
 use std::io;
 use std::time::Duration;
 
-use health_core::integration::{TaskOutput, error_chain};
+use health_core::integration::error_chain;
 use health_core::model::Phase;
+use health_core::worker::TaskOutput;
 
 /// An error from installing a shutdown, or from adding a step, server or worker to it.
 ///

@@ -7,8 +7,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use health_core::integration::{TaskOutput, catch_panic};
+use health_core::integration::catch_panic;
 use health_core::model::Phase;
+use health_core::worker::TaskOutput;
 use tokio::runtime::Handle;
 use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOwned};
 use tokio_util::task::AbortOnDropHandle;

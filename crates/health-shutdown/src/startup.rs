@@ -2,7 +2,8 @@
 
 use std::sync::{Arc, Weak};
 
-use health_core::integration::{TaskOutput, catch_panic, lock, startup_gate};
+use health_core::integration::{catch_panic, lock, startup_gate};
+use health_core::worker::TaskOutput;
 use health_core::{Reporter, ReporterSpec};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;

@@ -1,8 +1,5 @@
 //! The handle by which a worker runs its jobs and learns that it must stop, and the supervisor's side of that handle.
 
-mod counts;
-mod state;
-
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,16 +11,14 @@ use tokio::sync::{SetOnce, watch};
 use tokio::task::coop::consume_budget;
 use tokio::task::yield_now;
 
-use super::task::TaskOutput;
+use super::counts::AttemptCounts;
+use super::output::TaskOutput;
+use super::state::{AttemptId, AttemptResult, Attempts, HangDetector, WorkerState};
 use crate::BoxError;
 use crate::isolation::catch_panic;
 use crate::sanitize::error_chain;
 use crate::sanitize::redact::Redaction;
 use crate::sync::lock;
-use state::{AttemptId, AttemptResult, Attempts};
-
-pub use counts::AttemptCounts;
-pub use state::{Hang, HangDetector, WorkerState};
 
 /// The handle that a worker uses to run its jobs, and to learn that it must stop. `Shutdown::spawn_worker` of
 /// `health-shutdown` and `Job::endless` of `health-cluster` provide it.
@@ -228,7 +223,7 @@ impl Worker {
     /// # Examples
     ///
     /// ```
-    /// # use health_core::integration::Worker;
+    /// # use health_core::worker::Worker;
     /// # use tokio::time::{Duration, interval};
     /// # async fn delete_expired_sessions() -> std::io::Result<()> { Ok(()) }
     /// async fn clean_up(worker: Worker) {
@@ -242,7 +237,7 @@ impl Worker {
     /// A job whose `Ok` could hide an error does not compile. Write `async { Ok(timeout(..).await??) }` instead.
     ///
     /// ```compile_fail,E0277
-    /// # use health_core::integration::Worker;
+    /// # use health_core::worker::Worker;
     /// # use tokio::time::{Duration, timeout};
     /// # async fn send(_mail: &str) -> std::io::Result<()> { Ok(()) }
     /// # async fn deliver(worker: Worker, mail: String) {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use super::state::AttemptResult;
-use crate::integration::convert::to_f64;
+use crate::convert::to_f64;
 use crate::sync::lock;
 
 /// The attempts of a worker that have ended, by action and result. Clones share their counts, so the counts of an endless
