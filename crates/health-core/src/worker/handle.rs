@@ -184,7 +184,7 @@ impl Worker {
     /// job outside of it, or a quiet queue counts as a hang.
     ///
     /// `action` names the work, and completes the message "failed to …". `job` returns `()` or `Ok(())`, and `?` works
-    /// with any error. To get a value out of the job, assign it to a variable of the caller.
+    /// with any error. If the job has a value, use [`attempt_value`](Self::attempt_value).
     ///
     /// | the job | effect |
     /// |---|---|
@@ -249,9 +249,53 @@ impl Worker {
         action: &'static str,
         job: impl IntoFuture<Output: TaskOutput>,
     ) -> Result<(), BoxError> {
-        let shared = &*self.shared;
-        // Boxed, or each of the futures below would hold a copy of a large job.
         let job = Box::pin(async { job.await.into_result() });
+        self.attempt_boxed(action, job).await
+    }
+
+    /// Awaits `job` once, and returns its value. Use it to connect, or to fetch the next job. In every other respect it
+    /// is an [`attempt`](Self::attempt).
+    ///
+    /// **Write `??` after a `timeout` or a `JoinHandle` whose value is a `Result`.** Unlike in `attempt`,
+    /// `Ok(timeout(..).await?)` compiles here, and the inner error then counts as a success. So prefer `attempt` for a
+    /// job without a value.
+    ///
+    /// # Errors
+    ///
+    /// Returns the job's own error, or an error for a panic or a lost lease, as [`attempt`](Self::attempt) does.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe if `job` is.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use health_core::worker::Worker;
+    /// # use tokio::time::{Duration, timeout};
+    /// # async fn fetch_rate(_currency: &str) -> std::io::Result<f64> { Ok(1.1) }
+    /// async fn exchange_rate(worker: &Worker) -> Option<f64> {
+    ///     let fetch = async { Ok(timeout(Duration::from_secs(5), fetch_rate("EUR")).await??) };
+    ///     worker.attempt_value("fetch a rate", fetch).await.ok()
+    /// }
+    /// ```
+    pub async fn attempt_value<T>(
+        &self,
+        action: &'static str,
+        job: impl IntoFuture<Output = Result<T, BoxError>>,
+    ) -> Result<T, BoxError> {
+        // The block defers `into_future`, so that a panic there fails the attempt too.
+        let job = Box::pin(async { job.await });
+        self.attempt_boxed(action, job).await
+    }
+
+    /// Runs an attempt. The job is boxed, or each of the futures below would hold a copy of it.
+    async fn attempt_boxed<T>(
+        &self,
+        action: &'static str,
+        job: Pin<Box<impl Future<Output = Result<T, BoxError>>>>,
+    ) -> Result<T, BoxError> {
+        let shared = &*self.shared;
         let attempt = AttemptGuard::begin(shared, action);
         // A loop whose job ends at once must not starve the runtime.
         consume_budget().await;
@@ -262,9 +306,9 @@ impl Worker {
                 .unwrap_or_else(|panic| Err(JobError::Panicked(panic))),
         };
         let (message, own_error) = match ended {
-            Ok(()) => {
+            Ok(value) => {
                 attempt.end(AttemptResult::Succeeded);
-                return Ok(());
+                return Ok(value);
             }
             Err(JobError::Failed { message, error }) => {
                 attempt.end(AttemptResult::Failed);
@@ -378,10 +422,10 @@ enum JobError {
 
 impl Shared {
     /// Awaits `job`, unless its owner cancels it. Displaying an error runs user code, so that may panic too.
-    async fn run(
+    async fn run<T>(
         &self,
-        mut job: Pin<Box<impl Future<Output = Result<(), BoxError>>>>,
-    ) -> Result<(), JobError> {
+        mut job: Pin<Box<impl Future<Output = Result<T, BoxError>>>>,
+    ) -> Result<T, JobError> {
         let mut cancelled = pin!(self.owner.cancelled());
         poll_fn(|cx| {
             if cancelled.as_mut().poll(cx).is_ready() {
