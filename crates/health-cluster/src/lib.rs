@@ -71,7 +71,7 @@
 //! use health_core::{CheckExt, check_fn};
 //!
 //! # fn example(health: &health_core::Health) -> Result<(), health_core::Error> {
-//! health.register(check_fn("db", |_| async {}).critical().within(Budget::new(0.3)))?;
+//! health.register(check_fn("db", |_| async {}).critical().readiness_budget(Budget::new(0.3)))?;
 //! # Ok(()) }
 //! ```
 //!

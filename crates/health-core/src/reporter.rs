@@ -72,8 +72,8 @@ impl ReporterSpec {
     }
 
     /// Limits how many replicas become unready because of this reporter, as
-    /// [`CheckExt::within`](crate::CheckExt::within) does for a check.
-    pub fn within(mut self, budget: Budget) -> Self {
+    /// [`CheckExt::readiness_budget`](crate::CheckExt::readiness_budget) does for a check.
+    pub fn readiness_budget(mut self, budget: Budget) -> Self {
         self.spec.budget = Some(budget);
         self
     }

@@ -143,7 +143,7 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// # use health_cluster::Cluster;
 /// # use health_postgres::{PostgresCheck, PostgresStore};
 /// let cluster = Cluster::join(&health, PostgresStore::new(pool.clone(), "shop")).await?;
-/// health.register(PostgresCheck::new(pool).critical().within(health_cluster::Budget::new(0.3)))?;
+/// health.register(PostgresCheck::new(pool).critical().readiness_budget(health_cluster::Budget::new(0.3)))?;
 /// # Ok(()) }
 /// ```
 pub struct PostgresStore {

@@ -51,7 +51,7 @@ impl Replica {
         });
         let check = check.critical().interval(Duration::from_secs(30));
         health
-            .register(check.within(Budget::new(f64::from(percent) / 100.0)))
+            .register(check.readiness_budget(Budget::new(f64::from(percent) / 100.0)))
             .unwrap();
         Self {
             health,
@@ -176,7 +176,9 @@ async fn a_replica_that_starts_in_an_outage_stays_unready() {
     let health = node("d");
     let _cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     let check = health_core::check_fn("db", |_| async { false }).critical();
-    health.register(check.within(Budget::new(0.3))).unwrap();
+    health
+        .register(check.readiness_budget(Budget::new(0.3)))
+        .unwrap();
     health.run_now("db").await.unwrap();
     assert!(
         !health.verdict(Probe::Ready).passing,
@@ -196,7 +198,7 @@ async fn a_new_replica_with_a_wrong_password_is_never_ready() {
         .register(
             check_fn("db", |_| async { false })
                 .critical()
-                .within(Budget::new(0.3)),
+                .readiness_budget(Budget::new(0.3)),
         )
         .unwrap();
     for _ in 0..60 {
@@ -287,7 +289,9 @@ async fn each_failing_check_is_decided_on() {
     // More than the 16 checks that `Member::failing` lists.
     let specs = (0..20).map(|number| critical(format!("part-{number}")));
     let parts = specs.map(|spec| {
-        let part = a.health.register_reporter(spec.within(Budget::new(0.3)));
+        let part = a
+            .health
+            .register_reporter(spec.readiness_budget(Budget::new(0.3)));
         part.unwrap()
     });
     let parts: Vec<_> = parts.collect();
@@ -323,7 +327,7 @@ async fn a_check_that_is_replaced_in_an_outage_does_not_take_the_member_out() {
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
     let [a, ..] = &replicas;
     let check = check_fn("db", |_| async { false }).critical();
-    let check = check.within(Budget::new(0.3));
+    let check = check.readiness_budget(Budget::new(0.3));
     a.health.replace(check).unwrap();
     assert!(a.is_ready());
     a.health.run_now("db").await.unwrap();

@@ -31,7 +31,7 @@ impl Replica {
             .unwrap();
         let db = ReporterSpec::new("db").critical();
         let db = health
-            .register_reporter(db.within(Budget::new(0.3)))
+            .register_reporter(db.readiness_budget(Budget::new(0.3)))
             .unwrap();
         db.set_healthy();
         Self {

@@ -27,7 +27,7 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         let [leader, crashed, _] = &nodes;
         let db = ReporterSpec::new("db").critical();
         let db = leader
-            .register_reporter(db.within(Budget::new(0.3)))
+            .register_reporter(db.readiness_budget(Budget::new(0.3)))
             .unwrap();
         db.set_healthy();
         store.set(fault);

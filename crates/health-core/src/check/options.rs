@@ -83,7 +83,7 @@ pub trait CheckExt: Into<Registration> {
     ///
     /// Use it for a dependency that all replicas share. The check must be [`critical`](Self::critical), and the node
     /// must have joined a cluster.
-    fn within(self, budget: Budget) -> Registration {
+    fn readiness_budget(self, budget: Budget) -> Registration {
         edit(self, |spec| spec.budget = Some(budget))
     }
 
@@ -255,7 +255,7 @@ mod tests {
             Impact::Critical
         );
         assert!(
-            spec(Ready.within(crate::model::Budget::new(0.3)))
+            spec(Ready.readiness_budget(crate::model::Budget::new(0.3)))
                 .budget
                 .is_some()
         );

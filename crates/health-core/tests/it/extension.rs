@@ -67,7 +67,7 @@ fn a_budget_needs_a_cluster() {
     let health = Health::new();
     let check = || {
         check_fn("db", |_| async {})
-            .within(Budget::new(0.3))
+            .readiness_budget(Budget::new(0.3))
             .critical()
     };
     let error = health.register(check()).unwrap_err();

@@ -211,7 +211,7 @@ async fn an_incident_and_a_recovery_action_need_a_lag_that_is_proven_critical() 
 #[tokio::test(start_paused = true)]
 async fn a_budget_decides_on_a_wait_that_begins_after_the_start() {
     for (waiting, is_ready) in [(1, false), (3, true)] {
-        let replicas = start_cluster(|check| check.within(Budget::new(0.4))).await;
+        let replicas = start_cluster(|check| check.readiness_budget(Budget::new(0.4))).await;
         sleep(30 * SECOND).await;
         stay_behind(&replicas[..waiting], 60).await;
         assert_eq!(replicas[0].health.verdict(Probe::Ready).passing, is_ready);

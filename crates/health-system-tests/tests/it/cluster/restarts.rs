@@ -108,7 +108,7 @@ impl Service {
         });
         let mut check = check.interval(INTERVAL).critical().probes(self.probes);
         if let Some(share) = self.budget {
-            check = check.within(Budget::new(share));
+            check = check.readiness_budget(Budget::new(share));
         }
         health.register(check).unwrap();
         health.start().unwrap();
