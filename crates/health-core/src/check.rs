@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use tokio::time::timeout_at;
 
 use crate::clock;
-use crate::model::outcome::Outcome;
+use crate::model::outcome::{BoxError, Outcome};
 
 /// A health check, which the node runs on a schedule. Implement it for a check with several options or with state;
 /// otherwise [`check_fn`](crate::check_fn) is shorter.
@@ -47,8 +47,9 @@ pub trait Check: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Returns a sentence about the first invalid option. [`Health::register`](crate::Health::register) fails with it.
-    fn validate(&self) -> Result<(), String> {
+    /// Returns an error that describes the first invalid option. [`Health::register`](crate::Health::register) fails
+    /// with its message, followed by those of its sources.
+    fn validate(&self) -> Result<(), BoxError> {
         Ok(())
     }
 }
@@ -59,7 +60,7 @@ impl<C: Check + ?Sized> Check for Arc<C> {
         self.as_ref().check(cx).await
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), BoxError> {
         self.as_ref().validate()
     }
 }

@@ -11,7 +11,7 @@ use health_checks::server::{
     ServerError, ServerState, StatusLimits, judge,
 };
 use health_core::integration::lock;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, Outcome, Registration};
 
 use crate::NAME;
 use crate::availability::Variables;
@@ -245,9 +245,9 @@ impl Check for MysqlCheck {
         }
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), BoxError> {
         self.pool.validate()?;
-        self.expectations.validate()
+        Ok(self.expectations.validate()?)
     }
 }
 

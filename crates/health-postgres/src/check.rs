@@ -13,7 +13,7 @@ use health_checks::server::{
     ServerState, StatusLimits, judge,
 };
 use health_core::integration::lock;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, Outcome, Registration};
 
 use self::synchronous::SynchronousCommits;
 use crate::NAME;
@@ -191,9 +191,9 @@ impl Check for PostgresCheck {
         }
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), BoxError> {
         self.pool.validate()?;
-        self.expectations.validate()
+        Ok(self.expectations.validate()?)
     }
 }
 

@@ -8,7 +8,7 @@ use health_checks::server::{
     self, Assessment, DatabaseRole, ErrorKind, FRACTIONS, PoolMonitor, ServerError, StatusLimits,
     percent, worst,
 };
-use health_core::{Check, CheckContext, Outcome, Registration, Status};
+use health_core::{BoxError, Check, CheckContext, Outcome, Registration, Status};
 use tokio::time::timeout_at;
 
 use crate::NAME;
@@ -180,10 +180,12 @@ impl Check for RedisCheck {
         }
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), BoxError> {
         self.pool.validate()?;
-        self.memory
-            .map_or(Ok(()), |limits| limits.validate("limits", FRACTIONS))
+        if let Some(limits) = self.memory {
+            limits.validate("limits", FRACTIONS)?;
+        }
+        Ok(())
     }
 }
 

@@ -9,7 +9,7 @@ use health_checks::server::{
     self, ErrorKind, HumanDuration, InFlight, Progress, ServerError, Stage, timed, within,
 };
 use health_core::integration::lock;
-use health_core::{Check, CheckContext, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, Outcome, Registration};
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection, Error, query_scalar};
 
@@ -174,14 +174,14 @@ impl Check for SqliteCheck {
         }
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), BoxError> {
         if [Path::new(""), Path::new(":memory:")].contains(&self.file.path.as_path()) {
             let path = self.file.path.display();
-            return Err(format!(
-                "invalid path \"{path}\": expected the path of a database file"
-            ));
+            return Err(
+                format!("invalid path \"{path}\": expected the path of a database file").into(),
+            );
         }
-        lock(&self.progress).validate()
+        Ok(lock(&self.progress).validate()?)
     }
 }
 

@@ -304,12 +304,12 @@ impl Check for KeyValueCheck {
         finish(outcome.detail("looks", reads), latency, failures)
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), BoxError> {
         let is_visible = self.prefix.bytes().all(|byte| byte.is_ascii_graphic());
         require(
             is_visible && (1..=MAX_PREFIX).contains(&self.prefix.len()),
             format!("invalid prefix: expected 1 to {MAX_PREFIX} visible ASCII characters"),
         )?;
-        round_trip::validate_limits(self.limits)
+        Ok(round_trip::validate_limits(self.limits)?)
     }
 }

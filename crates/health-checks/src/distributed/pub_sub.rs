@@ -233,14 +233,14 @@ impl Check for PubSubCheck {
         )
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), BoxError> {
         let bytes = self.topic.len();
         require(
             (1..=MAX_TOPIC).contains(&bytes),
             format!("the topic has {bytes} bytes; expected 1 to {MAX_TOPIC}"),
         )?;
         require(!self.wait.is_zero(), "max_wait must be over 0")?;
-        round_trip::validate_limits(self.limits)
+        Ok(round_trip::validate_limits(self.limits)?)
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, CheckExt, Outcome, Registration, Status};
+use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout_at;
 use tokio_rustls::TlsConnector;
@@ -217,11 +217,11 @@ impl Check for CertificateCheck {
             .detail("remote_address", remote.to_string())
     }
 
-    fn validate(&self) -> Result<(), String> {
-        self.endpoint.as_ref()?;
+    fn validate(&self) -> Result<(), BoxError> {
+        self.endpoint.clone()?;
         tls::provider().map_err(|error| error.problem)?;
         self.server_name.clone().transpose()?;
-        self.limits.validate("lower_limits", 0.0..=MAX_DAYS)
+        Ok(self.limits.validate("lower_limits", 0.0..=MAX_DAYS)?)
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Instant;
 use std::{fmt, io};
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
 use reqwest::header::{self, HeaderName, HeaderValue};
 use reqwest::{Method, Request, Url};
 
@@ -347,8 +347,9 @@ impl Check for HttpCheck {
         }
     }
 
-    fn validate(&self) -> Result<(), String> {
-        self.0.as_ref().map(drop).map_err(String::clone)
+    fn validate(&self) -> Result<(), BoxError> {
+        self.0.as_ref().map_err(String::as_str)?;
+        Ok(())
     }
 }
 

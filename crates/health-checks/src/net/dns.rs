@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::integration::to_f64;
-use health_core::{Check, CheckContext, CheckExt, Outcome, Registration, Status};
+use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 
 use super::connect::{deadline, failed, resolve};
 use crate::clock;
@@ -122,9 +122,11 @@ impl Check for DnsCheck {
         }
     }
 
-    fn validate(&self) -> Result<(), String> {
-        self.name.as_ref()?;
-        self.limits.validate("lower_limits", 0.0..=u16::MAX.into())
+    fn validate(&self) -> Result<(), BoxError> {
+        self.name.clone()?;
+        Ok(self
+            .limits
+            .validate("lower_limits", 0.0..=u16::MAX.into())?)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::{Check, CheckContext, CheckExt, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
 use tokio::net::TcpSocket;
 
 use super::connect::{connect, deadline, failed};
@@ -73,8 +73,9 @@ impl Check for TcpCheck {
         }
     }
 
-    fn validate(&self) -> Result<(), String> {
-        self.endpoint.clone().map(drop)
+    fn validate(&self) -> Result<(), BoxError> {
+        self.endpoint.clone()?;
+        Ok(())
     }
 }
 

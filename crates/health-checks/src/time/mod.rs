@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use health_core::integration::lock;
-use health_core::{Check, CheckContext, CheckExt, Outcome, Registration, Status};
+use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 
 use self::sntp::{ClockSample, SntpError};
 use crate::clock;
@@ -215,12 +215,13 @@ impl Check for NtpDriftCheck {
         self.outcome(names.zip(results).collect())
     }
 
-    fn validate(&self) -> Result<(), String> {
-        if self.servers.as_ref()?.is_empty() {
+    fn validate(&self) -> Result<(), BoxError> {
+        if self.servers.as_ref().map_err(String::as_str)?.is_empty() {
             return Err("no NTP servers; expected at least one".into());
         }
         self.limits
-            .validate("limits in milliseconds", 0.001..=MAX_LIMIT)
+            .validate("limits in milliseconds", 0.001..=MAX_LIMIT)?;
+        Ok(())
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::check::Check;
 use crate::check::config::CheckConfig;
 use crate::model::spec::Spec;
+use crate::sanitize::error_chain;
 
 /// A check together with its options, as [`Health::register`](crate::Health::register) takes it.
 ///
@@ -26,7 +27,7 @@ impl Registration {
     pub fn new(name: impl Into<String>, check: impl Check) -> Self {
         Self {
             spec: Spec {
-                problem: check.validate().err(),
+                problem: problem_of(&check),
                 ..Spec::new(name)
             },
             check: Arc::new(check),
@@ -88,10 +89,14 @@ impl Registration {
     /// ```
     pub fn wrap<C: Check>(mut self, wrap: impl FnOnce(Arc<dyn Check>) -> C) -> Self {
         let check = wrap(self.check);
-        self.spec.problem = self.spec.problem.or(check.validate().err());
+        self.spec.problem = self.spec.problem.or(problem_of(&check));
         self.check = Arc::new(check);
         self
     }
+}
+
+fn problem_of(check: &impl Check) -> Option<String> {
+    check.validate().err().map(|error| error_chain(&*error))
 }
 
 impl fmt::Debug for Registration {

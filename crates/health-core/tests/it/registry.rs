@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use health_core::{
-    CheckExt, CheckStatus, Error, EventKind, Health, Outcome, Probe, Report, ReporterSpec,
-    check_fn, integration::MAX_HISTORY, model::Cause,
+    BoxError, Check, CheckContext, CheckExt, CheckStatus, Error, EventKind, Health, Outcome, Probe,
+    Registration, Report, ReporterSpec, async_trait, check_fn, integration::MAX_HISTORY,
+    model::Cause,
 };
 use tokio::time::{sleep, timeout};
 
@@ -243,4 +244,26 @@ fn register_reports_the_first_problem_as_a_sentence_also_with_debug() {
         .invalid("no port");
     let error = Health::new().register(check.interval(secs(0))).unwrap_err();
     assert_eq!(format!("{error:?}"), "check `db`: no host");
+}
+
+#[test]
+fn register_fails_with_any_error_of_validate() {
+    struct Port(&'static str);
+
+    #[async_trait]
+    impl Check for Port {
+        async fn check(&self, _: &CheckContext) -> Outcome {
+            Outcome::healthy()
+        }
+
+        fn validate(&self) -> Result<(), BoxError> {
+            self.0.parse::<u16>()?;
+            Ok(())
+        }
+    }
+
+    let register = |port| Health::new().register(Registration::new("port", Port(port)));
+    register("80").unwrap();
+    let message = register("http").unwrap_err().to_string();
+    assert_eq!(message, "check `port`: invalid digit found in string");
 }
