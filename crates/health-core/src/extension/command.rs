@@ -14,6 +14,8 @@ use crate::isolation::catch_panic;
 use crate::model::status::wire_names;
 
 /// The permissions of an operator. Each role includes the earlier ones.
+///
+/// **Experimental**, like `health-http`'s `admin` feature: it may change in any minor release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Role {
@@ -27,6 +29,8 @@ pub enum Role {
 wire_names!(Role { Viewer => "viewer", Operator => "operator", Admin => "admin" });
 
 /// The reason why a command was refused or has failed, in words for the operator.
+///
+/// **Experimental**, like `health-http`'s `admin` feature: it may change in any minor release.
 #[derive(Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct CommandError(String);
@@ -46,6 +50,8 @@ type Summarize = dyn Fn(&Value) -> Option<Summary> + Send + Sync;
 /// A command that the admin service of `health-http` offers. The service authenticates the operator, checks the role,
 /// and writes the audit log. In a cluster, the page shows the command's name and, unless the command requires
 /// [`Role::Admin`], its error.
+///
+/// **Experimental**, like `health-http`'s `admin` feature: it may change in any minor release.
 ///
 /// # Examples
 ///

@@ -11,6 +11,8 @@ use crate::model::status::Status;
 /// A response to a failure, which `health-cluster` runs with a cooldown and a timeout.
 ///
 /// A closure is an action. So is the `Shutdown` of `health-shutdown`, which restarts the process.
+///
+/// **Experimental**, like `health-cluster`'s `recovery` feature: it may change in any minor release.
 #[async_trait]
 pub trait RecoveryAction: Send + Sync + 'static {
     /// Responds to `symptom`. The future is dropped at a timeout, so it must not block its thread.
@@ -33,6 +35,8 @@ where
 }
 
 /// The reason for a [`RecoveryAction`].
+///
+/// **Experimental**, like `health-cluster`'s `recovery` feature: it may change in any minor release.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Symptom {

@@ -52,6 +52,8 @@ pub trait Extension: Any + Send + Sync {
     }
 
     /// Returns commands for the `AdminServer` of `health-http`. Their results are not redacted.
+    ///
+    /// **Experimental**, like `health-http`'s `admin` feature: it may change in any minor release.
     fn commands(&self) -> Vec<Command> {
         Vec::new()
     }
