@@ -1,10 +1,14 @@
-//! Extracts the code of the README and the guides that tests run.
+//! Extracts the code of the README, the guides and the recipes that tests run.
 
 use std::error::Error;
 use std::path::Path;
 use std::{env, fs};
 
 const WORKERS: &str = "docs/workers.md";
+const NATS: &str = "docs/recipes/nats.md";
+const OUTBOX: &str = "docs/recipes/outbox.md";
+const REDIS_LIST: &str = "docs/recipes/redis-list.md";
+const SCHEDULER: &str = "docs/recipes/scheduler.md";
 
 /// How the tested program differs from that of the README.
 const README_CHANGES: [(&str, &str); 3] = [
@@ -29,16 +33,16 @@ const DISPATCH_CHANGES: [(&str, &str); 3] = [
     ("store(&job)", "storage.store(&job)"),
 ];
 
-/// How the tested consumer of NATS differs from that of the guide: it passes its jobs to the test.
+/// How the tested NATS consumer differs from its recipe: it passes its jobs to the test.
 const SUBSCRIBE_CHANGES: [(&str, &str); 1] = [(
     r#"println!("stored {} bytes", job.len())"#,
     "super::store(job).await?",
 )];
 
-/// How the tested worker of an outbox differs from that of the guide: its mail server has faults.
+/// How the tested outbox worker differs from its recipe: its mail server has faults.
 const OUTBOX_CHANGES: [(&str, &str); 1] = [("send(&mail)", "super::send(&mail)")];
 
-/// How the tested consumer of Redis differs from that of the guide: it passes its jobs to the test.
+/// How the tested Redis consumer differs from its recipe: it passes its jobs to the test.
 const CONSUME_CHANGES: [(&str, &str); 2] = [
     ("redis::Client", "redis::Client, jobs: super::Jobs"),
     ("store(&job)", "jobs.send(job.clone())"),
@@ -67,11 +71,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("ingest.rs", export(&ingest))?;
     let dispatch = first_function(&block(WORKERS, "fn dispatch")?)?;
     write("dispatch.rs", export(&change(dispatch, &DISPATCH_CHANGES)?))?;
-    let subscribe = change(block(WORKERS, "fn subscribe")?, &SUBSCRIBE_CHANGES)?;
+    let subscribe = change(block(NATS, "fn subscribe")?, &SUBSCRIBE_CHANGES)?;
     write("subscribe.rs", export(&subscribe))?;
-    let outbox = first_function(&block(WORKERS, "fn deliver")?)?;
+    let outbox = first_function(&block(OUTBOX, "fn deliver")?)?;
     write("outbox.rs", export(&change(outbox, &OUTBOX_CHANGES)?))?;
-    let consume = first_function(&block(WORKERS, "fn consume")?)?;
+    let consume = first_function(&block(REDIS_LIST, "fn consume")?)?;
     write("consume.rs", export(&change(consume, &CONSUME_CHANGES)?))?;
     let sockets = block("docs/axum.md", "WebSocketUpgrade")?;
     write("sockets.rs", export(&change(sockets, &SOCKET_CHANGES)?))?;
@@ -84,7 +88,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let streams = block("docs/tonic.md", "fn until_shutdown")?;
     let reporter = block("docs/tonic.md", "fn report_readiness")?;
     write("tonic.rs", export(&(streams + &reporter)))?;
-    write("scheduler.rs", export(&block(WORKERS, "fn schedule")?))?;
+    write("scheduler.rs", export(&block(SCHEDULER, "fn schedule")?))?;
     write("adopt.rs", block(WORKERS, "fn adopt")?)?;
     let tracker = block(WORKERS, "TaskTracker")?;
     write("tracker.rs", export(&tracker))?;

@@ -1,4 +1,4 @@
-//! Compiles the code in `docs/`: each guide is a documentation test.
+//! Compiles the code in `docs/`: each page below is a documentation test.
 
 #[doc = include_str!("../../../docs/actix.md")]
 #[cfg(doctest)]
@@ -51,3 +51,23 @@ pub mod tonic {}
 #[doc = include_str!("../../../docs/workers.md")]
 #[cfg(doctest)]
 pub mod workers {}
+
+#[doc = include_str!("../../../docs/recipes/job-library.md")]
+#[cfg(doctest)]
+pub mod job_library_recipe {}
+
+#[doc = include_str!("../../../docs/recipes/nats.md")]
+#[cfg(doctest)]
+pub mod nats_recipe {}
+
+#[doc = include_str!("../../../docs/recipes/outbox.md")]
+#[cfg(doctest)]
+pub mod outbox_recipe {}
+
+#[doc = include_str!("../../../docs/recipes/redis-list.md")]
+#[cfg(doctest)]
+pub mod redis_list_recipe {}
+
+#[doc = include_str!("../../../docs/recipes/scheduler.md")]
+#[cfg(doctest)]
+pub mod scheduler_recipe {}

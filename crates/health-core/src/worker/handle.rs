@@ -338,7 +338,7 @@ impl Worker {
     }
 
     /// Awaits `work` until the worker must stop. Use it for a wait that would not end by itself in a shutdown, such as
-    /// that for a timer, a backoff or the next message of a broker.
+    /// a timer, a backoff, or the next message from a broker that redelivers it unless you acknowledge it.
     ///
     /// Returns `None`, and drops `work`, when the worker must stop. Cancel safe if `work` is.
     ///
@@ -347,6 +347,9 @@ impl Worker {
     /// [`stop_at_signal`](Self::stop_at_signal), and loop until [`is_stopping`](Self::is_stopping) with an
     /// [`attempt`](Self::attempt) at a fetch that waits 1 s. The fetch needs a connection that is not shared, and whose
     /// response timeout exceeds that wait. The `redis` crate gives up after 500 ms by default.
+    ///
+    /// **Any client that acknowledges a job before returning it loses jobs here too**, such as rumqttc in its `poll`.
+    /// Ask such a client to disconnect at [`stopped`](Self::stopped), and keep polling until it has done so or fails.
     pub async fn until_stopped<F: IntoFuture>(&self, work: F) -> Option<F::Output> {
         // A loop whose work is always ready must not starve the runtime.
         consume_budget().await;

@@ -1,9 +1,9 @@
-//! A worker that sends the mails in the table `outbox`: as the guide shows, and by hand.
+//! A worker that sends the mails in the `outbox` table: as the recipe shows, and by hand.
 
 use sqlx::PgPool;
 use tokio::time::{Duration, sleep};
 
-/// The code of `docs/workers.md`.
+/// The code of `docs/recipes/outbox.md`.
 pub(crate) mod guide {
     include!(concat!(env!("OUT_DIR"), "/outbox.rs"));
 }

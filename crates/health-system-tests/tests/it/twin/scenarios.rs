@@ -177,7 +177,7 @@ struct Outbox(Service);
 
 impl Outbox {
     fn start(launcher: &Launcher) -> Self {
-        let guide = include_str!("../../../../../docs/workers.md");
+        let guide = include_str!("../../../../../docs/recipes/outbox.md");
         let create = guide.lines().find(|line| line.starts_with("CREATE TABLE"));
         let database = block_on(postgres::start());
         execute(database.port, create.unwrap());

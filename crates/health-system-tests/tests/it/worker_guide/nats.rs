@@ -1,4 +1,4 @@
-//! Runs the guide's consumer against a real NATS.
+//! Runs the recipe's consumer against a real NATS.
 
 use std::process::Command;
 use std::sync::Mutex;
