@@ -661,7 +661,7 @@ tests:
   - name: a job that keeps failing, and one whose third attempt succeeds
     interval: 1m
     input_series:
-      # Fails from the start, without any success, until 20 min. The member `b` restarts meanwhile.
+      # Fails from the start, without any success, until 20 min. Member `b` restarts meanwhile.
       - series: health_cluster_job_failing{instance="a", job="health", job_name="cleanup"}
         values: 1x19 0x10
       - series: health_cluster_job_failing{instance="b", job="health", job_name="cleanup"}

@@ -1,5 +1,6 @@
 # Alerting rules for nodes that serve health metrics. README.md explains each alert and what to do.
-# They use the job names `health` and `health-ready` of prometheus.yml. If you rename the jobs there, rename them here.
+# They use the `health` and `health-ready` job names from prometheus.yml. If you rename the jobs there, rename them
+# here.
 
 groups:
   - name: health-node
@@ -12,7 +13,7 @@ groups:
           summary: "{{ $labels.instance }} is down: Prometheus cannot scrape it"
           description: "The targets page of Prometheus shows the error. If /live does not answer on the machine itself either, read the log of the node and restart it."
 
-      # Without a target there is no series `up`, and HealthNodeDown cannot fire.
+      # Without a target there is no `up` series, and HealthNodeDown cannot fire.
       - alert: HealthMetricsAbsent
         expr: absent(up{job="health"}) or (up{job="health"} == 1 unless on (instance) health_node_info)
         for: 5m
@@ -55,7 +56,8 @@ groups:
           summary: "critical check {{ $labels.check }} fails on {{ $labels.instance }}"
           description: "This makes the node unhealthy. /health/checks/{{ $labels.check }} on the node shows the reason: repair what the check tests."
 
-      # This includes the checks `lag` and `cluster`, and so a lag above its warning limit and a failing job of the leader.
+      # This includes the `lag` and `cluster` checks, and so a lag above its warning limit and a failing job of the
+      # leader.
       - alert: HealthCheckNotHealthy
         expr: |
           max without (status) (
@@ -165,8 +167,8 @@ groups:
   - name: health-cluster
     rules:
       # Each member exports the metrics of the whole cluster. `max` makes one alert of them.
-      # The labels `job`, `namespace` and `app` identify a cluster; each may be absent.
-      # The incidents `cluster:…` may name a single member: one that has diverged, or one that sees no other.
+      # The `job`, `namespace` and `app` labels identify a cluster; each may be absent.
+      # The `cluster:…` incidents may name a single member: one that has diverged, or one that sees no other.
       - alert: HealthClusterIncident
         expr: |
           max by (job, namespace, app, check) (
@@ -210,7 +212,7 @@ groups:
   - name: health-endpoint
     rules:
       # The instance of a probe is a URL. Its host and port identify a node in maintenance.
-      # Without the exporter there is no series `probe_success`, so `up` is tested too.
+      # Without the exporter there is no `probe_success` series, so `up` is tested too.
       - alert: HealthProbeFailing
         expr: |
           max without (address) (

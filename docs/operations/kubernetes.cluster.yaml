@@ -1,5 +1,5 @@
-# Replicas that elect a leader, and stay ready while their shared database is down: the example `cluster_node`, built
-# with the feature `kubernetes`. Use it instead of kubernetes.yaml, which explains the probes. Replace the image, then:
+# Replicas that elect a leader, and stay ready while their shared database is down: the `cluster_node` example, built
+# with the `kubernetes` feature. Use it instead of kubernetes.yaml, which explains the probes. Replace the image, then:
 #
 #   kubectl create secret generic database --from-literal=url=postgres://USER:PASSWORD@HOST/DATABASE
 #   kubectl apply -f role.leases.yaml -f kubernetes.cluster.yaml

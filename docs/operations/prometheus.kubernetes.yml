@@ -1,4 +1,4 @@
-# Prometheus in Kubernetes: scrapes the pods of kubernetes.yaml. Use it instead of the job `health` in prometheus.yml.
+# Prometheus in Kubernetes: scrapes the pods of kubernetes.yaml. Use it instead of the `health` job in prometheus.yml.
 # Prometheus needs the ClusterRole in prometheus.rbac.yaml. Debian's build lacks this service discovery.
 
 global:
@@ -14,7 +14,7 @@ scrape_configs:
     kubernetes_sd_configs:
       - role: pod
     relabel_configs:
-      # Keep the port `health` of pods that have the annotation `prometheus.io/scrape: "true"` and have not ended.
+      # Keep the `health` port of pods that have the `prometheus.io/scrape: "true"` annotation and have not ended.
       - source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_scrape, __meta_kubernetes_pod_container_port_name]
         regex: true;health
         action: keep

@@ -1,5 +1,5 @@
 # The permissions for prometheus.kubernetes.yml. It discovers pods in all namespaces, so a Role is not enough.
-# Replace the namespace `monitoring`, and run Prometheus with `serviceAccountName: prometheus`.
+# Replace the `monitoring` namespace, and run Prometheus with `serviceAccountName: prometheus`.
 
 apiVersion: v1
 kind: ServiceAccount

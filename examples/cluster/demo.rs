@@ -1,4 +1,4 @@
-//! The steps of the example `cluster_demo`.
+//! The steps of the `cluster_demo` example.
 
 use std::error::Error;
 use std::fmt::Display;
@@ -99,7 +99,7 @@ fn text<'a>(response: &'a Value, pointer: &str) -> Result<&'a str, String> {
         .ok_or_else(|| format!("unexpected response: {response}"))
 }
 
-/// Sends a command to the replica `a`, as the program `health` does.
+/// Sends a command to replica `a`, as the `health` program does.
 async fn command(directory: &Path, name: &str, arguments: Value) -> Result<Value, Box<dyn Error>> {
     let stream = UnixStream::connect(directory.join("a.sock")).await?;
     let head = format!("POST /commands/{name} HTTP/1.1\r\nAuthorization: Bearer {TOKEN}");
@@ -222,7 +222,7 @@ async fn next_leader(replicas: &[Process], last: &str) -> Result<String, Box<dyn
     .await
 }
 
-/// Waits until all replicas have applied this version of the document `limits`.
+/// Waits until all replicas have applied this version of the `limits` document.
 async fn wait_for_version(replicas: &[Process], version: u64) -> Result<(), Box<dyn Error>> {
     let path = "/health/checks/config:limits";
     wait(replicas, path, "all have version", |responses| {

@@ -27,15 +27,15 @@ pub(crate) struct Flags {
     pub(crate) file_check: Vec<CheckFlag>,
     /// A check of a server, with the options of --file-check; may be repeated
     ///
-    /// The schemes are tcp, http and https. The feature `databases` adds postgres, mysql, redis, rediss, nats and
-    /// tls (NATS). The feature `etcd` adds etcd, and etcds for TLS, which takes `?cacert=FILE&cert=FILE&key=FILE`.
+    /// The schemes are tcp, http and https. The `databases` feature adds postgres, mysql, redis, rediss, nats and
+    /// tls (NATS). The `etcd` feature adds etcd, and etcds for TLS, which takes `?cacert=FILE&cert=FILE&key=FILE`.
     /// A PostgreSQL or Redis primary also reports the lag of its replicas. With `replica`,
     /// a PostgreSQL, MySQL or Redis server reports its own lag.
     #[arg(long, value_name = "NAME=URL[:replica][:critical]", value_parser = check_flag::parse)]
     pub(crate) check: Vec<CheckFlag>,
     /// How many replicas each PostgreSQL or Redis primary of --check should have
     ///
-    /// With fewer, the check `lag` fails. Without this flag, a lost replica is not detected.
+    /// With fewer, the `lag` check fails. Without this flag, a lost replica is not detected.
     #[cfg(feature = "databases")]
     #[arg(long, value_name = "N")]
     pub(crate) replicas: Option<usize>,
@@ -51,7 +51,7 @@ pub(crate) struct Flags {
     /// --without-own-checks, the replica exists only if this flag is set.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) apply_time: Option<Duration>,
-    /// Run the worker `ingest`, whose jobs take this long; after 10 s a job degrades the node, and after 100 s the
+    /// Run the `ingest` worker, whose jobs take this long; after 10 s a job degrades the node, and after 100 s the
     /// node exits
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     pub(crate) job_time: Option<Duration>,
@@ -102,7 +102,7 @@ Examples:
   node --listen 127.0.0.1:0
   node --listen 127.0.0.1:8081 --node-id b --own-thread
   node --check api=http://localhost:3000/ --check mq=tcp://localhost:5672
-  node --check db=postgres://app@localhost/app:critical   # feature `databases`
+  node --check db=postgres://app@localhost/app:critical   # `databases` feature
   node --maintenance-file /tmp/maintenance      # present: /ready is 503
   node --file-check db=/tmp/db:critical         # missing: /ready is 503
   node --file-check key=/tmp/key:live           # missing: /live is 503

@@ -1,4 +1,4 @@
-//! Writes the log to stderr, as text or JSON, from level `info` on.
+//! Writes the log to stderr, as text or JSON, from the `info` level up.
 
 use std::io;
 

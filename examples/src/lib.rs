@@ -1,4 +1,4 @@
-//! Flags and output of the programs `node` and `lag_replay`.
+//! Flags and output of the `node` and `lag_replay` programs.
 #![allow(clippy::missing_errors_doc, reason = "the crate is not published")]
 
 pub mod shutdown_flags;

@@ -33,7 +33,7 @@ pub(crate) const GIT: Need = need("git", "git --version");
 /// A C++ compiler, which builds libFuzzer.
 pub(crate) const CPP: Need = need("g++", "c++ --version");
 
-/// For a build with all features: the client of etcd generates code from protobuf files, and diesel links libpq.
+/// For a build with all features: the etcd client generates code from protobuf files, and diesel links libpq.
 pub(crate) const BUILD: &[&Need] = &[
     &need("protobuf-compiler", "protoc --version"),
     &need(
@@ -90,7 +90,7 @@ pub(crate) fn ensure(sh: &Shell, needs: &[&Need]) -> Result<()> {
 
 /// Runs `apt-get`, and retries while another process holds one of its locks.
 ///
-/// The option `DPkg::Lock::Timeout` is not enough: it covers neither the package lists nor the download cache.
+/// The `DPkg::Lock::Timeout` option is not enough: it covers neither the package lists nor the download cache.
 fn apt_get(sh: &Shell, arguments: &[&str]) -> Result<()> {
     let apt = || {
         cmd!(sh, "apt-get -qq {arguments...}")

@@ -54,7 +54,7 @@ impl Example {
 
     /// Sends SIGTERM.
     pub(crate) fn terminate(&self, sh: &Shell) -> Result<()> {
-        // The builtin of the shell: not every machine has the program `kill`.
+        // The builtin of the shell: not every machine has the `kill` program.
         let kill = format!("kill -TERM {}", self.child.id());
         Ok(cmd!(sh, "sh -c {kill}").run()?)
     }

@@ -1,6 +1,6 @@
 //! `cargo xtask release-check`: checks that the crates are ready for a release. It publishes nothing.
 //!
-//! Toolchains and build results are kept in the folder `release-check` of the target folder.
+//! Toolchains and build results are kept in the `release-check` folder within the target folder.
 
 mod requirements;
 mod rocket;
@@ -52,7 +52,7 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
     let mut crates = workspace.packages;
     crates.retain(|package| package.is_published);
     sh.set_var("CARGO_TARGET_DIR", home.join("build"));
-    // Skips the build of SQLite. Its build script must run, because it writes the bindings.
+    // Skips the SQLite build. Its build script must run, because it writes the bindings.
     sh.set_var("LIBSQLITE3_SYS_USE_PKG_CONFIG", "1");
 
     for step in select(&options.steps) {

@@ -58,7 +58,7 @@ use crate::validation::{Validated, Validation};
 /// `None`, an error, a panic and a float that is not finite are always unhealthy. Without limits
 /// any number is healthy.
 ///
-/// Each run calls `read` on a dedicated thread, so it may block. The number is in the detail `value`, or
+/// Each run calls `read` on a dedicated thread, so it may block. The number is in the `value` detail, or in
 /// `value_seconds` for a [`Duration`].
 ///
 /// # Examples

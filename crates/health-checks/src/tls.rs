@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
-/// The version of rustls that [`Tls::with_config`] takes.
+/// The rustls version that [`Tls::with_config`] takes.
 #[doc(no_inline)]
 pub use tokio_rustls::rustls;
 
@@ -67,8 +67,8 @@ pub fn missing_provider() -> InvalidSettings {
 /// system's root certificates. `SSL_CERT_FILE` and `SSL_CERT_DIR` replace those roots, which are read
 /// once per process.
 ///
-/// TLS uses the crypto provider of rustls that the process has installed, or else that of the feature `aws-lc-rs` or
-/// `ring`.
+/// TLS uses the rustls crypto provider that the process has installed, or else the one selected by the `aws-lc-rs` or
+/// `ring` feature.
 ///
 /// # Examples
 ///
@@ -202,7 +202,7 @@ impl Tls {
         !matches!(self.trust, Trust::Any)
     }
 
-    /// The value of the detail `tls`.
+    /// The value of the `tls` detail.
     pub(crate) fn detail(&self) -> &'static str {
         match self.trust {
             Trust::System | Trust::Roots(_) => "verified",

@@ -1,4 +1,4 @@
-//! A client of the protocol `grpc.health.v1`.
+//! A client for the `grpc.health.v1` protocol.
 
 use std::io;
 

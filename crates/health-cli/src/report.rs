@@ -1,4 +1,4 @@
-//! Parses health reports in the JSON formats of `health-http`. Other servers, such as Spring Boot, use some
+//! Parses health reports in `health-http`'s JSON formats. Other servers, such as Spring Boot, use some
 //! of these formats too.
 
 use serde_json::Value;
@@ -55,7 +55,7 @@ fn checks(report: &Value) -> Vec<RemoteCheck> {
 }
 
 impl RemoteCheck {
-    /// Parses a check. Nested checks are flattened, and named `NAME/CHECK` as in the paths of Spring Boot.
+    /// Parses a check. Nested checks are flattened, and named `NAME/CHECK` as in Spring Boot's paths.
     fn parse(name: &str, check: &Value) -> Vec<Self> {
         let mut nested = checks(check);
         if !nested.is_empty() {

@@ -163,7 +163,7 @@ fn shutdown_url(url: &Url) -> Url {
     url
 }
 
-/// Reads the phase and the reason from the report of `health-shutdown`.
+/// Reads the phase and the reason from `health-shutdown`'s report.
 fn phase(node: &str, report: &[u8]) -> Option<WatchRow> {
     let report: Value = serde_json::from_slice(report).ok()?;
     let phase = report.get("phase")?.as_str()?.replace('_', " ");

@@ -110,7 +110,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Fails if the node has already joined a cluster. An unavailable store is not an error; the check `cluster`
+    /// Fails if the node has already joined a cluster. An unavailable store is not an error; the `cluster` check
     /// reports it.
     pub async fn join(health: &Health, store: impl Store) -> Result<Self, JoinError> {
         Self::builder(health).join(store).await
@@ -158,8 +158,8 @@ impl ClusterBuilder {
     /// Connections use mutual TLS. Each process generates a key, and publishes the fingerprint of its certificate in
     /// the store. A process that has never reached the store therefore has no peers.
     ///
-    /// TLS uses the rustls crypto provider that the process has installed, or else that of the feature `aws-lc-rs` or
-    /// `ring`. Without a provider, joining fails.
+    /// TLS uses the rustls crypto provider that the process has installed, or else the one selected by the `aws-lc-rs`
+    /// or `ring` feature. Without a provider, joining fails.
     #[cfg(feature = "peers")]
     pub fn listen_for_peers(mut self, address: impl Into<String>) -> Self {
         self.peers = Some(address.into());
@@ -169,7 +169,7 @@ impl ClusterBuilder {
     /// Sets the `HOST:PORT` at which the other members reach the [peer listener](Self::listen_for_peers).
     ///
     /// Use it behind NAT, or on a host with several interfaces. The default is the listener's address. If that is
-    /// `[::]` or `0.0.0.0`, the host is the environment variable `POD_IP`, or else the address of the first network
+    /// `[::]` or `0.0.0.0`, the host is the `POD_IP` environment variable, or else the address of the first network
     /// interface.
     #[cfg(feature = "peers")]
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
@@ -195,8 +195,8 @@ impl ClusterBuilder {
         self
     }
 
-    /// Degrades the check `cluster` on this member for as long as the leader does not have the [job](crate::Job)
-    /// `name`. Use it in a process that relies on a job of other processes, such as a web server beside workers.
+    /// Degrades the `cluster` check on this member for as long as the leader does not have the [job](crate::Job)
+    /// called `name`. Use it in a process that relies on a job of other processes, such as a web server beside workers.
     ///
     /// Without this option, a member reports a job only while a live member has it.
     pub fn expect_job(mut self, name: impl Into<String>) -> Self {
@@ -231,14 +231,14 @@ impl ClusterBuilder {
     /// Call it before the node serves its probes. It waits for the first exchange of heartbeats, so that
     /// [`members`](Cluster::members) is complete. Cancel safe: a cancelled call does not join.
     ///
-    /// With the feature `admin`, it first restores the maintenance that an operator has set for this member's name. The
-    /// check `cluster-join` keeps the node unready meanwhile. If the store is still unreachable after 5
+    /// With the `admin` feature, it first restores the maintenance that an operator has set for this member's name. The
+    /// `cluster-join` check keeps the node unready meanwhile. If the store is still unreachable after 5
     /// [intervals](Self::interval), the member joins anyway, and applies the maintenance when the store returns.
     ///
     /// # Errors
     ///
     /// Fails if an option is invalid, the peer listener cannot start, or the node has already joined. An unavailable
-    /// store is not an error: each call times out after an interval, and the check `cluster` reports the cause.
+    /// store is not an error: each call times out after an interval, and the `cluster` check reports the cause.
     pub async fn join(self, store: impl Store) -> Result<Cluster, JoinError> {
         #[cfg(feature = "admin")]
         if let Some(key) = self.audit_keys.iter().find(|key| key.len() < MIN_AUDIT_KEY) {

@@ -16,7 +16,7 @@ pub(crate) struct Clock {
     suspended: AtomicU64,
     /// The Unix time at `origin`.
     origin_unix: Duration,
-    /// In a simulation, which has only the clock of tokio: how fast this clock runs, in percent.
+    /// In a simulation, which has only tokio's clock: how fast this clock runs, in percent.
     simulated_rate: Option<u32>,
 }
 
@@ -50,7 +50,7 @@ impl Clock {
         millis(time)
     }
 
-    /// Unix time in milliseconds that advances with the timers of tokio, even if the wall clock is set.
+    /// Unix time in milliseconds that advances with tokio's timers, even if the wall clock is set.
     pub(crate) fn steady_unix_ms(&self) -> u64 {
         millis(self.origin_unix + self.elapsed())
     }

@@ -21,7 +21,7 @@ use crate::shared::{ClusterState, Shared};
 /// same member. The node takes part from [`Health::start`] until it stops or [leaves](Self::leave), even if every
 /// handle is dropped. When the node begins to shut down, another member takes over.
 ///
-/// Joining registers the non-critical check `cluster`. The check is unhealthy while the store is unavailable or there
+/// Joining registers the non-critical `cluster` check. The check is unhealthy while the store is unavailable or there
 /// is no leader. It is degraded while a peer is unreachable, while the leader keeps changing, and while a job is
 /// failing, delays a handover or is missing on the leader.
 ///
@@ -49,12 +49,12 @@ impl Cluster {
     ///
     /// | event | effect |
     /// |---|---|
-    /// | a planned handover: a step-down, a fitter member, [`leave`](Self::leave) or a shutdown | The job is asked to stop. The lease is renewed until the job returns, at most for its timeout. After a lease, the check `cluster` names the job. |
+    /// | a planned handover: a step-down, a fitter member, [`leave`](Self::leave) or a shutdown | The job is asked to stop. The lease is renewed until the job returns, at most for its timeout. After a lease, the `cluster` check names the job. |
     /// | the lease or the [quorum](crate::ClusterBuilder::require_quorum) is lost | The job is dropped at once, at an await. |
-    /// | the job fails | The check `cluster` is degraded on all members. The member keeps leading. |
+    /// | the job fails | The `cluster` check is degraded on all members. The member keeps leading. |
     /// | the job cannot be dropped for a lease, because it blocks its thread | The member steps down. |
     ///
-    /// `health-shutdown` asks the job to stop at the signal, and awaits it in the phase `StopServices`, as far as its
+    /// `health-shutdown` asks the job to stop at the signal, and awaits it in the `StopServices` phase, as far as its
     /// deadline allows. If the job has to be dropped, the exit code is 71. [`Health::stop`] alone waits 3 s.
     ///
     /// # Which member leads
@@ -64,7 +64,7 @@ impl Cluster {
     /// unready member takes a lease that has been vacant for two lease periods, even if it is stuck in its startup
     /// and so runs no job.
     ///
-    /// The check `cluster` is degraded while the leader lacks a job that a live member has, or that this member
+    /// The `cluster` check is degraded while the leader lacks a job that a live member has, or that this member
     /// [expects](crate::ClusterBuilder::expect_job).
     ///
     /// # Errors
@@ -143,7 +143,7 @@ impl Cluster {
     }
 
     /// Leaves the cluster: asks the jobs to stop, hands over, and removes this member from the list of members. The
-    /// check `cluster` is unregistered.
+    /// `cluster` check is unregistered.
     ///
     /// It waits for each job to return, at most for the job's timeout, and then for at most one lease. Use it if the
     /// node is to keep running, or before [`Health::stop`], which also leaves but cancels a running round after 3 s. A

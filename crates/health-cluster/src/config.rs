@@ -19,7 +19,7 @@ use subscriber::Subscriber;
 use validator::{Validator, on_thread};
 
 impl Cluster {
-    /// Registers the shared JSON document `name`, and returns a receiver of its active version.
+    /// Registers the shared JSON document called `name`, and returns a receiver of its active version.
     ///
     /// Use it for settings that operators change at run time on all replicas. The value is `T::default()` until an
     /// operator sets one with `health config set`.
@@ -41,8 +41,8 @@ impl Cluster {
     /// - this member cannot parse the active version, or `validate` refuses it, or
     /// - the version is watched and may have crashed the other members, or the store has just lost it.
     ///
-    /// The check `config:NAME` gives the cause. It fails neither the startup probe nor liveness, and starts no shutdown.
-    /// The member still votes and can lead, so an operator can set a version that it accepts.
+    /// The `config:NAME` check gives the cause. It fails neither the startup probe nor liveness, and starts no
+    /// shutdown. The member still votes and can lead, so an operator can set a version that it accepts.
     ///
     /// The receiver never returns to `None`. A member that cannot accept a later version keeps its value, and is degraded.
     ///

@@ -82,7 +82,7 @@
 //!
 //! - A member on which the check has never passed is unready. So a faulty deployment does not replace the members that
 //!   work.
-//! - A member that sees neither the store nor a peer (feature `peers`) keeps its last decision.
+//! - A member that sees neither the store nor a peer (`peers` feature) keeps its last decision.
 //! - Join the cluster first: without one, `register` fails for a check with a budget.
 //!
 //! **Guarantee:** among members that have reached the store or each other for 5 intervals and a lease, the check keeps
@@ -98,10 +98,10 @@
 //!
 //! # Restarts
 //!
-//! If a `CriticalPolicy` of `health-shutdown` restarts failing nodes, the members take turns. Usually one restarts at a
+//! If `health-shutdown`'s `CriticalPolicy` restarts failing nodes, the members take turns. Usually one restarts at a
 //! time, or as many as the budget of the failing check allows. The next may restart once the previous one has recovered
-//! or been replaced, or after 5 minutes. A member whose critical check has never passed serves no traffic, so it does not
-//! wait. While the store is down, members restart in the order of their names, and only if they can reach a peer.
+//! or been replaced, or after 5 minutes. A member whose critical check has never passed serves no traffic, so it does
+//! not wait. While the store is down, members restart in the order of their names, and only if they can reach a peer.
 //! Two members can restart together just after a third has returned.
 //!
 //! # Metrics
@@ -115,7 +115,7 @@
 //! | `health_cluster_job_rounds_total{job_name,result}` | rounds on this member that `succeeded`, `failed` or were `interrupted` |
 //! | `health_cluster_job_attempts_total{job_name,action,result}` | [attempts](Worker::attempt) of an endless job on this member that `succeeded`, `failed` or were `cancelled` |
 //! | `health_cluster_job_last_success_timestamp_seconds{job_name}` | when a round last succeeded on any member; absent until then |
-//! | `health_cluster_job_failing{job_name}` | 1 while the check `cluster` reports the job |
+//! | `health_cluster_job_failing{job_name}` | 1 while the `cluster` check reports the job |
 //! | `health_cluster_incident_members{check}` | the number of members that an [`Incident`] affects |
 //! | `health_cluster_config_rollbacks_total{document}` | versions of a shared document that failed while they were watched |
 //! | `health_cluster_failing_ratio{check}` | the share of running members that fail a check that has a recovery action |
@@ -123,7 +123,7 @@
 //!
 //! # Features
 //!
-//! - `admin` adds cluster commands to the admin service of `health-http`, and an audit log (`ClusterBuilder::audit_key`).
+//! - `admin` adds cluster commands to `health-http`'s admin service, and an audit log (`ClusterBuilder::audit_key`).
 //! - `config` adds `Cluster::register_config`, for configuration documents that all members validate and share.
 //! - `dns` and `mdns` add `DnsSrv` and `Mdns`, which discover members through SRV records or multicast DNS.
 //! - `peers` adds `ClusterBuilder::listen_for_peers`, so that members can query each other over mutual TLS while the

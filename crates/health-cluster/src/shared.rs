@@ -105,7 +105,7 @@ pub(crate) struct State {
     pub(crate) store_failure: Option<StoreFailure>,
     /// Why the store refuses to delete the records of members that are gone, while this member leads.
     pub(crate) delete_refusal: Option<String>,
-    /// The present reason of the check `cluster`, if it changed the status and is therefore in the log.
+    /// The present reason of the `cluster` check, if it changed the status and is therefore in the log.
     pub(crate) logged_reason: String,
     /// Whether the store may hold a reservation for a restart of this member.
     pub(crate) may_be_restarting: bool,

@@ -76,7 +76,7 @@ impl Version {
 
 /// The error returned by a call to a [`Store`].
 ///
-/// The check `cluster` shows the error's text, so keep credentials out of it. Its sources appear only in the log.
+/// The `cluster` check shows the error's text, so keep credentials out of it. Its sources appear only in the log.
 #[derive(Error)]
 #[non_exhaustive]
 pub enum StoreError {

@@ -250,8 +250,8 @@ impl Health {
         self.tasks().add(None, Box::pin(task));
     }
 
-    /// Starts running checks, on the runtime this is called from. `Shutdown::serve` and `Shutdown::run` of
-    /// `health-shutdown` call it. A second call has no effect.
+    /// Starts running checks, on the runtime this is called from. `health-shutdown`'s `Shutdown::serve` and
+    /// `Shutdown::run` call it. A second call has no effect.
     ///
     /// If a shutdown has begun already, for example by a signal during the initialization, no check runs.
     /// That is not an error, so that the service continues to its shutdown.

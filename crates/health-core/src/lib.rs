@@ -40,7 +40,7 @@
 //! - A check cannot bring the node down. A run is abandoned at its timeout, and panics are caught (unless you build
 //!   with `panic = "abort"`).
 //! - A change of a check, of readiness or of liveness is logged at once through `tracing`, with its reason. Without a
-//!   subscriber, the lines go to the logger of the crate `log`. After six
+//!   subscriber, the lines go to the `log` crate's logger. After six
 //!   changes in quick succession there is a summary every 10 s instead, which names the present state.
 //! - Messages, details, histories and events are limited in size, and anything that is dropped is counted.
 //! - [Recognizable credentials](HealthBuilder::secret_key) are masked before anything is stored, logged or served.

@@ -97,7 +97,7 @@ impl ReporterSpec {
     /// begins at the start of the node.
     ///
     /// After a suspension of the whole process the reporter is unknown, and has another `ttl` to report. A loop that
-    /// blocks every thread of the runtime looks the same; `Shutdown::spawn_worker` of `health-shutdown` detects that.
+    /// blocks every thread of the runtime looks the same; `health-shutdown`'s `Shutdown::spawn_worker` detects that.
     pub fn heartbeat(mut self, ttl: Duration) -> Self {
         self.spec.max_age = Some(ttl);
         self.spec.interval = ttl;

@@ -1,6 +1,6 @@
 //! A check whose result a test sets, to test how a service reacts.
 //!
-//! Enable the feature `testing` in `[dev-dependencies]`. With tokio's paused time a test of minutes takes no
+//! Enable the `testing` feature in `[dev-dependencies]`. With tokio's paused time a test of minutes takes no
 //! time:
 //!
 //! ```

@@ -1,7 +1,7 @@
-//! An HTTP/2 channel that resolves names on dedicated threads. The resolver of `etcd-client` would block the runtime's
+//! An HTTP/2 channel that resolves names on dedicated threads. `etcd-client`'s resolver would block the runtime's
 //! pool while a name server hangs.
 //!
-//! The channel also does the TLS handshake. tonic takes no crypto provider, and the TLS features of `etcd-client`
+//! The channel also does the TLS handshake. tonic takes no crypto provider, and `etcd-client`'s TLS features
 //! conflict with a service that uses OpenSSL.
 
 use std::io;

@@ -21,7 +21,7 @@ const KEY: &str = "health";
 /// Checks that an etcd member responds, knows a leader, can read through the quorum, and has no alarm (`NOSPACE`,
 /// `CORRUPT`).
 ///
-/// Like etcd's own `/health`, it makes a linearizable read of the key `health`.
+/// Like etcd's own `/health`, it makes a linearizable read of the `health` key.
 ///
 /// The check is unhealthy if any of that fails. If the user has no permission for the key, the quorum has responded,
 /// and the check is healthy. The check is registered as `etcd`, is non-critical, and runs every 5 s with a timeout of
@@ -30,7 +30,7 @@ const KEY: &str = "health";
 /// `db_used_bytes` (what defragmentation would leave) and `alarms` (of all members; etcd reports them since version
 /// 3.4).
 ///
-/// Some releases of etcd, such as 3.5.30, show a member's status only to `root`. For another user the check then lists
+/// Some etcd releases, such as 3.5.30, show a member's status only to `root`. For another user the check then lists
 /// the alarms instead, and its details are only `latency_ms` and `alarms`. If etcd denies that too, the read alone
 /// decides and `alarms` is absent, so the check misses a full or corrupt database.
 ///

@@ -88,7 +88,7 @@ impl ConnectionSource {
     ///
     /// `https://` uses TLS, and verifies the server against the system's root certificates. Endpoints
     /// without a scheme use TLS if another one does, or if there are parameters. The parameters follow the
-    /// last endpoint, and apply to all. Like the flags of `etcdctl`, they name PEM files, which are read once:
+    /// last endpoint, and apply to all. Like `etcdctl`'s flags, they name PEM files, which are read once:
     ///
     /// | parameter | file |
     /// |---|---|
@@ -98,8 +98,8 @@ impl ConnectionSource {
     /// # Errors
     ///
     /// Fails if an endpoint is malformed, or a file cannot be used. TLS also fails without a crypto provider: one that
-    /// the process has installed, or that of the feature `ring` or `aws-lc-rs`. An unreachable server is not an
-    /// error here.
+    /// the process has installed, or the one selected by the `ring` or `aws-lc-rs` feature. An unreachable server is
+    /// not an error here.
     ///
     /// # Examples
     ///
@@ -231,7 +231,7 @@ impl Endpoint {
     }
 
     /// Whether the service has called `with_tls`. The options are private, but with that one the client refuses the
-    /// scheme `http`. The URL has no host, so no connection is made.
+    /// `http` scheme. The URL has no host, so no connection is made.
     async fn has_tls_options(&self) -> bool {
         let refusal = self.connect_to("http://", Transport::Plain).await;
         matches!(refusal, Err(Error::InvalidArgs(_)))

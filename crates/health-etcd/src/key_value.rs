@@ -15,7 +15,7 @@ use crate::error::{adapter_error, is_existing_lease, is_not_found};
 /// After this time the server deletes a value that its writer did not delete.
 const LEASE_SECONDS: i64 = 300;
 
-/// An adapter that lets the `KeyValueCheck` of `health-checks` write to etcd and read the value back.
+/// An adapter that lets a `KeyValueCheck` from `health-checks` write to etcd and read the value back.
 ///
 /// Each value expires after 300 s.
 #[derive(Debug)]

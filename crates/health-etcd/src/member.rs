@@ -94,7 +94,7 @@ mod tests {
         for (leader, errors, status, words) in [
             (1, &[][..], Status::Healthy, "a leader and a quorum"),
             (2, &[], Status::Healthy, "a leader and a quorum"),
-            // Unknown errors do not count; the log of etcd explains them.
+            // Unknown errors do not count; etcd's log explains them.
             (1, &["something new"], Status::Healthy, "a leader"),
             (0, &[], Status::Unhealthy, "no leader"),
             (

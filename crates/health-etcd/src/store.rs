@@ -29,7 +29,7 @@ const MAX_HISTORY_REVISIONS: i64 = 1_000_000;
 ///
 /// Use it to elect a leader if the service already has an etcd. A record's version is its etcd revision.
 ///
-/// For the cluster `shop`, the keys begin with `health-cluster/shop/`.
+/// For a cluster named `shop`, the keys begin with `health-cluster/shop/`.
 /// With authentication, the role of the service needs them:
 ///
 /// ```sh
@@ -43,7 +43,7 @@ const MAX_HISTORY_REVISIONS: i64 = 1_000_000;
 ///
 /// Each heartbeat and each renewal of the lease adds a revision, and by default etcd keeps all of them.
 /// Start etcd with `--auto-compaction-retention=1h`. Without it, five replicas use up the default quota
-/// of 2 GiB in about two weeks. etcd then raises the alarm `NOSPACE` and refuses the writes of all its clients,
+/// of 2 GiB in about two weeks. etcd then raises the `NOSPACE` alarm and refuses the writes of all its clients,
 /// until an operator runs `etcdctl compact`, `defrag` and `alarm disarm`. The store never compacts,
 /// because that would also remove the history of other applications. It logs a warning if etcd keeps more
 /// than a million revisions, or has never been compacted after the member has run for 6 hours.

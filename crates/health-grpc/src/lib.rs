@@ -34,8 +34,8 @@
 //! Watching clients receive `NOT_SERVING` when a shutdown begins. Their streams end at
 //! [`close_streams`](health_core::Health::close_streams), because tonic would otherwise wait for them.
 //!
-//! The guide "tonic", `docs/tonic.md` in the repository, covers the shutdown, endless streams, Kubernetes, reflection and
-//! versions of tonic before 0.14.
+//! The guide "tonic", `docs/tonic.md` in the repository, covers the shutdown, endless streams, Kubernetes, reflection
+//! and tonic versions before 0.14.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod messages;

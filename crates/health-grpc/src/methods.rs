@@ -1,4 +1,4 @@
-//! The methods `Check`, `List` and `Watch`.
+//! The `Check`, `List` and `Watch` methods.
 
 use std::time::Duration;
 

@@ -19,11 +19,11 @@ use crate::startup;
 /// They take precedence over scopes and wildcard routes. If the application has a route with exactly the same path, it
 /// keeps that route, and a warning is logged.
 ///
-/// Until the startup tasks of `health-shutdown` have succeeded, the application's routes respond with 503 and
+/// Until `health-shutdown`'s startup tasks have succeeded, the application's routes respond with 503 and
 /// `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if the application serves them.
 ///
 /// During a shutdown, the middleware closes connections and ends the silent event streams of `GET` requests, as
-/// [`DrainLayer`](crate::DrainLayer) does. `Shutdown::serve_actix` of `health-shutdown` waits for the requests that
+/// [`DrainLayer`](crate::DrainLayer) does. `health-shutdown`'s `Shutdown::serve_actix` waits for the requests that
 /// pass through it.
 ///
 /// # Examples

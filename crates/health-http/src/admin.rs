@@ -1,4 +1,4 @@
-//! Serves commands for operators on a separate listener. The command `health` is its client.
+//! Serves commands for operators on a separate listener. The `health` command is its client.
 //!
 //! ```no_run
 //! # fn example(health: &health_core::Health) -> Result<(), health_http::admin::AdminError> {
@@ -8,7 +8,7 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Every node has the command `maintenance`. Extensions add [more](health_core::extension::Command).
+//! Every node has the `maintenance` command. Extensions add [more](health_core::extension::Command).
 //!
 //! # Protocol
 //!
@@ -16,10 +16,10 @@
 //! The response is 200 with the result, or `{"error": REASON}` with 401 (token), 403 (role), 404 (no such command),
 //! 400, 408 or 413 (body), 409 (refused or failed) or 429 (32 commands are running).
 //!
-//! A command that requires more than the role `viewer` is recorded in the audit log before it acts, and again with
+//! A command that requires more than the `viewer` role is recorded in the audit log before it acts, and again with
 //! its result. It keeps running if the client disconnects. Every command is cancelled after 4 minutes.
 //!
-//! The metric `health_admin_refused_tokens_total` counts the responses with 401. The 1st, 10th, 100th and so on is
+//! The `health_admin_refused_tokens_total` metric counts the responses with 401. The 1st, 10th, 100th and so on is
 //! logged as a warning, and otherwise one in 10 minutes.
 
 mod operators;
@@ -86,7 +86,7 @@ pub struct AdminServer {
 }
 
 impl AdminServer {
-    /// Creates a server that accepts the operators listed in the file `operators`.
+    /// Creates a server that accepts the operators listed in the `operators` file.
     ///
     /// Each line of the file is `NAME ROLE TOKEN`, and `#` starts a comment. The role is `viewer`, `operator` or
     /// `admin`. A token must have at least 16 bytes.
@@ -104,7 +104,7 @@ impl AdminServer {
     /// Serves HTTPS with a certificate chain and its private key, both in PEM.
     ///
     /// This is required unless the address is loopback or a Unix socket. It needs a crypto provider: enable the
-    /// feature `ring` or `aws-lc-rs`, or install one for the process first. [`serve`](Self::serve) reports any problem.
+    /// `ring` or `aws-lc-rs` feature, or install one for the process first. [`serve`](Self::serve) reports any problem.
     pub fn tls(mut self, chain: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Self {
         self.tls = Some(tls_config(chain.as_ref(), key.as_ref()));
         self

@@ -63,7 +63,7 @@ pub trait RouterExt: sealed::Sealed {
     /// endpoints. `app.merge(Router::new().with_health(..))` therefore serves the endpoints, but does not drain the
     /// routes of `app`. `with_state` may come before or after this call.
     ///
-    /// Until the startup tasks of `health-shutdown` have succeeded, the application's routes respond with 503 and
+    /// Until `health-shutdown`'s startup tasks have succeeded, the application's routes respond with 503 and
     /// `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if the application serves
     /// them.
     ///

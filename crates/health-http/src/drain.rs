@@ -25,7 +25,7 @@ const MAX_SILENCE: Duration = Duration::from_secs(2);
 /// Add this layer to a tonic or plain hyper server. `with_health` in axum and `HealthMiddleware` in actix-web already
 /// do the same.
 ///
-/// - Until the startup tasks of `health-shutdown` have succeeded, requests get 503 with `Retry-After`. The gRPC health
+/// - Until `health-shutdown`'s startup tasks have succeeded, requests get 503 with `Retry-After`. The gRPC health
 ///   service is exempt, and so is a `GET` of a path that ends like a probe's, such as `/internal/livez`. On its own,
 ///   this layer does not know a path that you add with [`probe_at`](crate::HealthServiceBuilder::probe_at), and refuses
 ///   it like any other.

@@ -47,15 +47,15 @@ macro_rules! table {
 table! {
     /// This crate's own JSON, which has the most detail. Its name is `native`.
     Native = native,
-    /// The IETF draft `application/health+json`, as in `{"status":"pass"}`. Its name is `ietf`.
+    /// The IETF's `application/health+json` draft, as in `{"status":"pass"}`. Its name is `ietf`.
     Ietf = ietf,
-    /// The JSON of Spring Boot Actuator, as in `{"status":"UP"}`. Its name is `actuator`.
+    /// Spring Boot Actuator's JSON, as in `{"status":"UP"}`. Its name is `actuator`.
     Actuator = actuator,
     /// The plain text of Kubernetes' own servers, as in `ok`. Its name is `kubernetes`.
     Kubernetes = kubernetes,
     /// JSON in which each component is `ready`, `affected` or `not_ready`. Its name is `components`.
     Components = components,
-    /// The JSON of Eclipse MicroProfile Health, as in `{"status":"UP","checks":[]}`. Its name is `microprofile`.
+    /// Eclipse MicroProfile Health's JSON, as in `{"status":"UP","checks":[]}`. Its name is `microprofile`.
     MicroProfile = microprofile,
 }
 

@@ -35,7 +35,7 @@
 //! | `/health/summary` | a short summary of the node |
 //! | `/health/extensions/{name}` | the JSON of an [extension](health_core::extension), such as `shutdown` |
 //! | `/health/cluster` | the members of the cluster, if the node has joined one |
-//! | `/actuator/health`, `/actuator/health/…` | the report, groups and checks at the paths of Spring Boot Actuator |
+//! | `/actuator/health`, `/actuator/health/…` | the report, groups and checks at Spring Boot Actuator's paths |
 //! | `/health/events` | a server-sent event for each change of status, and a `beat` after 5 s without one |
 //! | `/health/ui` | a live status page, which loads nothing from other hosts |
 //! | `/metrics` | the node's [metrics](HealthCollector) and those of your [registries](HealthServiceBuilder::registry), for Prometheus |
@@ -78,9 +78,9 @@
 //! |---|---|---|
 //! | `actix` | the `actix` module, with a middleware for actix-web | `actix-web` without its default features |
 //! | `admin` | the experimental `admin` module, with commands for operators; enables `server` | `hex`, `ring`, `tokio-rustls` |
-//! | `ring`, `aws-lc-rs` | a crypto provider for the TLS of `admin` | that provider of `rustls` |
+//! | `ring`, `aws-lc-rs` | a crypto provider for the TLS of `admin` | that `rustls` provider |
 //! | `axum` | the [`axum`](mod@axum) module, with `with_health` | `axum` without its default features |
-//! | `metrics` | `metrics::publish`, for the facade of `metrics` 0.25 | `async-trait`, `metrics` |
+//! | `metrics` | `metrics::publish`, for the `metrics` 0.25 facade | `async-trait`, `metrics` |
 //! | `metrics024` | the same for `metrics` 0.24 | `async-trait`, `metrics` |
 //! | `server` | [`HealthServer`], for a dedicated port or Unix socket | `hyper`, `hyper-util`, `socket2` |
 //! | `ui` (default) | the status page at `/health/ui` | none |

@@ -1,7 +1,7 @@
 //! The metrics of a node, as plain data and for the metrics library that the application uses.
 //!
-//! [`collect`] returns all of them. `/metrics` and `HealthCollector` (feature `prometheus`), `publish` (feature
-//! `metrics` or `metrics024`) and [`observe`] (for OpenTelemetry) are built on it, so they have the same names and
+//! [`collect`] returns all of them. `/metrics` and `HealthCollector` (`prometheus` feature), `publish` (`metrics` or
+//! `metrics024` feature) and [`observe`] (for OpenTelemetry) are built on it, so they have the same names and
 //! labels.
 //!
 //! | metric | type | value |
@@ -107,7 +107,7 @@ pub fn observe(
     })
 }
 
-/// The current samples of the metric `name`.
+/// The current samples of the metric called `name`.
 fn read_samples(node: &WeakHealth, name: &str) -> Vec<MetricSample> {
     let metric = collect_weak(node)
         .into_iter()

@@ -30,7 +30,7 @@ pub(crate) struct Representation {
 impl Representation {
     /// Selects the representation for a request to `route`.
     ///
-    /// `format` comes first, then the parameters of Kubernetes on the path of a probe, then `Accept`.
+    /// `format` comes first, then the Kubernetes parameters on the path of a probe, then `Accept`.
     pub(crate) fn negotiate<B>(
         request: &Request<B>,
         route: Route<'_>,

@@ -32,8 +32,8 @@ pub use token::{Token, TokenError};
 
 /// Serves the [health endpoints](crate) of a node, as a tower service.
 ///
-/// Use it directly to mount the endpoints in a framework that this crate has no integration for. With the feature
-/// `server`, it is also a `hyper::service::Service`.
+/// Use it directly to mount the endpoints in a framework that this crate has no integration for. With the `server`
+/// feature, it is also a `hyper::service::Service`.
 ///
 /// `HealthService::from(&health)` shows only the status. Use [`builder`](Self::builder) to change that. Clones are
 /// cheap, and share their state.
@@ -262,7 +262,7 @@ impl Inner {
         })
     }
 
-    /// What a path of Spring Boot Actuator stands for; `None` if there is no such component.
+    /// What a Spring Boot Actuator path stands for; `None` if there is no such component.
     ///
     /// A group comes before a check of the same name. `liveness` and `readiness` always exist.
     fn resolve<'a>(&self, path: ActuatorPath<'a>) -> Option<Route<'a>> {

@@ -7,9 +7,9 @@ use kube::{Client, Config};
 
 /// Creates a client from `KUBECONFIG` or `~/.kube/config`, or else from the pod's service account. Sends no request.
 ///
-/// [`Client::try_default`] panics if the program links two crypto providers of rustls and has installed neither. So this
-/// function installs that of the feature `aws-lc-rs` or `ring`, unless a provider is installed already. The client does
-/// not retry requests, because the cluster does. Cancel safe.
+/// [`Client::try_default`] panics if the program links two rustls crypto providers and has installed neither. So this
+/// function installs the one selected by the `aws-lc-rs` or `ring` feature, unless a provider is installed already. The
+/// client does not retry requests, because the cluster does. Cancel safe.
 ///
 /// # Errors
 ///

@@ -8,7 +8,7 @@
 //! // Or the service's own `kube::Client`.
 //! let client = health_kubernetes::infer_client().await?;
 //! let cluster = Cluster::join(&health, KubernetesStore::new(client.clone(), "shop")).await?;
-//! // Optional: also list the pods of the Service `shop` that have not joined.
+//! // Optional: also list the pods of the `shop` Service that have not joined.
 //! cluster.expect_members(EndpointSlices::new(client, "shop"));
 //! # Ok(()) }
 //! ```
@@ -30,7 +30,7 @@
 //!
 //! # Features
 //!
-//! `k8s-openapi` requires a program to select exactly one API version. The default feature `latest` selects the newest,
+//! `k8s-openapi` requires a program to select exactly one API version. The default `latest` feature selects the newest,
 //! so disable it if your service selects another. This crate sends the same requests with every version.
 //!
 //! [`infer_client`] needs `ring` or `aws-lc-rs`, which also enable rustls in `kube`. The service's own client needs
@@ -46,6 +46,6 @@ mod store;
 pub use client::infer_client;
 pub use discovery::EndpointSlices;
 pub use health_checks::InvalidSettings;
-/// The version of kube whose client this crate takes.
+/// The kube version whose client this crate takes.
 pub use kube;
 pub use store::KubernetesStore;

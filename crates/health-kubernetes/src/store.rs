@@ -23,14 +23,14 @@ const WRITE_ID: &str = "health-cluster/write-id";
 ///
 /// Use it to elect a leader among pods that have no database. It needs [permissions](crate#permissions).
 ///
-/// Shared configuration and the audit log are ConfigMaps; all other records are Leases. The objects of the cluster
-/// `shop` are named `health.shop.*`, and have the label `health-cluster/name=shop`.
+/// Shared configuration and the audit log are ConfigMaps; all other records are Leases. The objects of a cluster named
+/// `shop` are named `health.shop.*`, and have the `health-cluster/name=shop` label.
 ///
 /// The default lease is 15 s and the interval 5 s, so a member of a quiet cluster sends less than one request a second.
 /// The leader keeps its epoch through an outage of the API server of up to about 7 s. The cluster times out and retries
 /// the calls; the store does neither. The leader deletes the Lease of a crashed pod after 10 minutes.
 ///
-/// kube logs each failed request as well, which the filter `kube_client=off` suppresses.
+/// kube logs each failed request as well, which the `kube_client=off` filter suppresses.
 ///
 /// # Examples
 ///
@@ -159,7 +159,7 @@ impl Store for KubernetesStore {
             .map_err(|error| self.explain("delete", key, error))
     }
 
-    /// The read interval is that of client-go. A single successor sends the most requests a second:
+    /// The read interval is the same as client-go's. A single successor sends the most requests a second:
     /// 0.5 for the lease, 0.4 for heartbeats, and 0.02 for discovery.
     fn timings(&self) -> Timings {
         let mut timings = Timings::default();

@@ -111,7 +111,7 @@
 //! | `health_lag_last_sample_age_seconds{follower}` | the age of the last sample |
 //! | `health_lag_breach_predicted{follower}` | 1 while the lag has reached the warning limit and is predicted to become critical; 0 otherwise, and without data |
 //! | `health_lag_breach_in_seconds{follower}` | the time until the lag is critical at the current rate; 0 if it already is, and absent if it never will be |
-//! | `health_lag_forecast_seconds{follower,bound}` | the [`Forecast`] for the horizon, with the bounds `lower`, `likely` and `upper`; absent while the lag is unknown |
+//! | `health_lag_forecast_seconds{follower,bound}` | the [`Forecast`] for the horizon, with the `lower`, `likely` and `upper` bounds; absent while the lag is unknown |
 //! | `health_lag_followers{level}` | the number of followers that are `normal`, `warning`, `critical` or `unknown` |
 //! | `health_lag_max_seconds` | the highest known lag; absent while no lag is known |
 //! | `health_lag_followers_missing{leader}` | how many [required](Expected::AtLeast) followers the leader's sources do not list |

@@ -20,7 +20,7 @@ use crate::measure::source::{Expected, FollowerReading, LagSource, Readings, Sou
 /// A source for the followers of a Raft node while it is the leader.
 ///
 /// It reads [`RaftMetrics`], and compares the last entry that each follower has stored with the leader's last entry.
-/// The leader does not know what a follower has applied. Each follower is named by its ID, and has the detail `leader`.
+/// The leader does not know what a follower has applied. Each follower is named by its ID, and has a `leader` detail.
 /// The cluster's membership says which followers there should be, so the source takes no number.
 ///
 /// A node that is not the leader reports no followers, so poll every node. The poll fails while the node is a

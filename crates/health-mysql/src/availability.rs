@@ -124,7 +124,7 @@ impl Variables {
         }
     }
 
-    /// Whether the variable `waiting` is on in both runs, and the counter `commits` has not moved between them.
+    /// Whether the `waiting` variable is on in both runs, and the `commits` counter has not moved between them.
     fn is_stuck(&self, previous: &Self, waiting: &str, commits: &str) -> bool {
         self.is_on(waiting)
             && previous.is_on(waiting)

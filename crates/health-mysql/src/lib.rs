@@ -8,8 +8,8 @@
 //! # fn checks(sqlx: sqlx::MySqlPool, pool: mysql_async::Pool) -> Result<(), health_mysql::InvalidSettings> {
 //! use health_mysql::MysqlCheck;
 //!
-//! let check = MysqlCheck::new(sqlx); // feature `sqlx` (0.9) or `sqlx08`
-//! let check = MysqlCheck::new(pool); // `mysql_async::Pool`, feature `mysql_async`
+//! let check = MysqlCheck::new(sqlx); // `sqlx` (0.9) or `sqlx08` feature
+//! let check = MysqlCheck::new(pool); // `mysql_async::Pool`, `mysql_async` feature
 //! let check = MysqlCheck::connect("mysql://health:secret@db/shop")?; // and `ring` or `aws-lc-rs`
 //! # Ok(())
 //! # }

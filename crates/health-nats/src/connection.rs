@@ -85,7 +85,7 @@ impl ConnectionSource {
     ///
     /// TLS is used if any of the URLs begins with `tls://`, or if the server requires it. The server is
     /// verified against the system's root certificates. TLS needs a crypto provider: one that the process has
-    /// installed, or that of the feature `ring` or `aws-lc-rs`.
+    /// installed, or the one selected by the `ring` or `aws-lc-rs` feature.
     ///
     /// # Errors
     ///

@@ -10,7 +10,7 @@ use health_core::BoxError;
 use crate::NAME;
 use crate::connection::ConnectionSource;
 
-/// An adapter that lets the `PubSubCheck` of `health-checks` send a message through a NATS subject.
+/// An adapter that lets a `PubSubCheck` from `health-checks` send a message through a NATS subject.
 #[derive(Debug)]
 #[must_use = "it does nothing until a check uses it"]
 pub struct NatsPubSub {

@@ -8,9 +8,9 @@
 //! # fn checks(sqlx: sqlx::PgPool, deadpool: deadpool_postgres::Pool, client: tokio_postgres::Client) -> Result<(), health_postgres::InvalidSettings> {
 //! use health_postgres::PostgresCheck;
 //!
-//! let check = PostgresCheck::new(sqlx); // feature `sqlx` (0.9) or `sqlx08`
-//! let check = PostgresCheck::new(deadpool); // feature `deadpool`
-//! let check = PostgresCheck::new(client); // `tokio_postgres::Client`, feature `tokio-postgres`
+//! let check = PostgresCheck::new(sqlx); // `sqlx` (0.9) or `sqlx08` feature
+//! let check = PostgresCheck::new(deadpool); // `deadpool` feature
+//! let check = PostgresCheck::new(client); // `tokio_postgres::Client`, `tokio-postgres` feature
 //! let check = PostgresCheck::connect("postgres://health:secret@db/shop")?; // and `ring` or `aws-lc-rs`
 //! # Ok(())
 //! # }

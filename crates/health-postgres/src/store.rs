@@ -60,8 +60,8 @@ const WRONG_SCHEMA: [&str; 7] = [
 ///
 /// # The table
 ///
-/// All clusters of a database share the table `health_cluster`, in the first schema of the
-/// `search_path`. Create it in the service's migrations, here for the role `app`. Otherwise the first
+/// All clusters of a database share the `health_cluster` table, in the first schema of the
+/// `search_path`. Create it in the service's migrations, here for the `app` role. Otherwise the first
 /// call creates it, which needs `CREATE` on the schema.
 ///
 /// ```sql
@@ -75,7 +75,7 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// GRANT SELECT, INSERT, UPDATE, DELETE ON health_cluster TO app;
 /// ```
 ///
-/// With a publication `FOR ALL TABLES`, **create the table on the subscribers first**, or their
+/// With a `FOR ALL TABLES` publication, **create the table on the subscribers first**, or their
 /// replication stops. On Supabase, add `REVOKE ALL ON health_cluster FROM anon, authenticated`: the
 /// table inherits the default grants, which include visitors there.
 ///

@@ -15,7 +15,7 @@ const SLOTS: u64 = 16_384;
 pub(crate) struct Availability {
     info: InfoDict,
     cluster: InfoDict,
-    /// The setting `min-replicas-to-write`.
+    /// The `min-replicas-to-write` setting.
     min_replicas: Option<u64>,
 }
 
@@ -26,7 +26,7 @@ impl Availability {
         info: Option<InfoDict>,
     ) -> Result<Self, ServerError> {
         let mut cluster = None;
-        // The common ACL rule `-@dangerous` denies `INFO`, but allows `CLUSTER INFO`.
+        // The common `-@dangerous` ACL rule denies `INFO`, but allows `CLUSTER INFO`.
         if info.as_ref().is_none_or(is_cluster) {
             cluster = unless_refused(source.query(cmd("CLUSTER").arg("INFO")).await)?;
         }

@@ -26,11 +26,11 @@ const MAX_REDIRECTS: usize = 5;
 /// |---|---|---|
 /// | `redis::aio::ConnectionManager` | shared with the service | connects again |
 /// | `redis::aio::MultiplexedConnection` | shared with the service | stays broken, as it does for the service |
-/// | `deadpool_redis::Pool` (feature `deadpool`) | from the pool | connects again |
+/// | `deadpool_redis::Pool` (`deadpool` feature) | from the pool | connects again |
 /// | `redis::Client` | dedicated, kept for the next time | connects again |
 ///
 /// On a shared connection at most one command is in flight: while a command awaits its response, no other is sent. The
-/// timeouts of a shared connection apply as well; by default the crate `redis` waits 500 ms for a response.
+/// timeouts of a shared connection apply as well; by default the `redis` crate waits 500 ms for a response.
 ///
 /// A dedicated connection to a server in another role than expected is closed, so that the next one follows a failover.
 ///
@@ -103,8 +103,8 @@ impl ConnectionSource {
     /// # Errors
     ///
     /// Fails if the URL is malformed, or needs root certificates and the system has none. TLS also fails without a
-    /// crypto provider: one that the process has installed, or that of the feature `ring` or `aws-lc-rs`. An
-    /// unreachable server is not an error here.
+    /// crypto provider: one that the process has installed, or the one selected by the `ring` or `aws-lc-rs` feature.
+    /// An unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidSettings> {
         Ok(Self::dedicated(Connector::parse(url, None)?.into()))
     }

@@ -1,6 +1,6 @@
 //! Opens dedicated connections, with TLS if the URL says so.
 //!
-//! The TLS features of the crate `redis` stay off. They would switch the service's own connections from
+//! The `redis` crate's TLS features stay off. They would switch the service's own connections from
 //! `native-tls` to rustls, and they panic in a program that is built with two crypto providers.
 
 use std::net::SocketAddr;
@@ -136,7 +136,7 @@ impl Connector {
         .await
     }
 
-    /// Lets the crate `redis` open and drive the connection.
+    /// Lets the `redis` crate open and drive the connection.
     async fn connect_through_client(
         &self,
         node: Option<&Node>,

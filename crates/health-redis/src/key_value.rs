@@ -18,7 +18,7 @@ const EXPIRY_SECONDS: u64 = 300;
 /// How long the server has to respond to a login or a ping beside a full pool.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An adapter that lets the `KeyValueCheck` of `health-checks` write to a Redis server and read the value back.
+/// An adapter that lets a `KeyValueCheck` from `health-checks` write to a Redis server and read the value back.
 ///
 /// Each value expires after 300 s.
 ///

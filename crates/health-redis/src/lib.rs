@@ -9,13 +9,13 @@
 //! use health_redis::RedisCheck;
 //!
 //! let check = RedisCheck::new(manager); // `redis::aio::ConnectionManager`
-//! let check = RedisCheck::new(pool); // `deadpool_redis::Pool`, feature `deadpool`
+//! let check = RedisCheck::new(pool); // `deadpool_redis::Pool`, `deadpool` feature
 //! let check = RedisCheck::connect("redis://cache:6379")?;
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! To test a full round trip, use [`RedisKeyValue`] or [`RedisPubSub`] with the `KeyValueCheck` or `PubSubCheck` of
+//! To test a full round trip, use [`RedisKeyValue`] or [`RedisPubSub`] with the `KeyValueCheck` or `PubSubCheck` from
 //! `health-checks`. The `lag` feature adds the `lag` module, which has the sources for `health-lag`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

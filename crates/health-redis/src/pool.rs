@@ -1,4 +1,4 @@
-//! The service's pool of `deadpool-redis`.
+//! The service's `deadpool-redis` pool.
 
 use std::time::Duration;
 

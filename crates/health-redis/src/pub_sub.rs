@@ -16,7 +16,7 @@ use crate::connection::ConnectionSource;
 use crate::connector::Connector;
 use crate::error::{adapter_error, server_error};
 
-/// An adapter that lets the `PubSubCheck` of `health-checks` send a message through a Redis channel.
+/// An adapter that lets a `PubSubCheck` from `health-checks` send a message through a Redis channel.
 ///
 /// It keeps one connection for publishing. Each subscription has a dedicated connection, as Redis requires; dropping
 /// the subscription closes it. In a cluster, both use the node of the URL.

@@ -69,7 +69,7 @@ pub enum Error {
     /// A watchdog thread could not be started.
     #[error("cannot start a watchdog thread: {0}")]
     Watchdog(io::Error),
-    /// The notification socket of systemd cannot be used.
+    /// The systemd notification socket cannot be used.
     #[cfg(feature = "systemd")]
     #[error("cannot use the socket that systemd names in NOTIFY_SOCKET: {0}")]
     Systemd(io::Error),

@@ -17,7 +17,7 @@ use crate::watchdog::Watchdog;
 pub const EXIT_FAILED: u8 = 70;
 /// The exit code of a shutdown in which a step or server failed, or that began because of a panic.
 pub const EXIT_STEP: u8 = 71;
-/// The exit code of a shutdown that missed its deadline. The command `timeout` uses the same code.
+/// The exit code of a shutdown that missed its deadline. The `timeout` command uses the same code.
 pub const EXIT_DEADLINE: u8 = 124;
 
 /// The name of the signal that Ctrl-C sends, in a [`Reason::Signal`].

@@ -36,9 +36,9 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// **Use WAL and a busy timeout in the service.** Without them the check's reads can fail a write, and after a crash in
 /// a large transaction the check fails until the service has read the file.
 ///
-/// The check only reads, because taking the write lock would make the service's transactions fail. So it does not notice
-/// a stuck writer in WAL mode, where writers do not block readers. To check that the file's directory is writable and
-/// has space left, use `DiskCheck::require_writable` of `health-checks`.
+/// The check only reads, because taking the write lock would make the service's transactions fail. So it does not
+/// notice a stuck writer in WAL mode, where writers do not block readers. To check that the file's directory is
+/// writable and has space left, use `DiskCheck::require_writable` from `health-checks`.
 ///
 /// # Examples
 ///

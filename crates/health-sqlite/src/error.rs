@@ -1,4 +1,4 @@
-//! What the errors of SQLite mean.
+//! What SQLite's errors mean.
 
 use health_checks::server::{ErrorKind, ServerError};
 use sqlx::Error;

@@ -43,7 +43,7 @@ const DELETE: &str = "DELETE FROM health_cluster \
 ///
 /// - **The store needs a separate file**, not the service's database. It writes every few seconds, and each write fails
 ///   the service's open transactions that have read and then want to write.
-/// - The store has two dedicated connections, with one thread each. It creates its table `health_cluster`
+/// - The store has two dedicated connections, with one thread each. It creates its `health_cluster` table
 ///   whenever that is missing.
 /// - The file must be on a **local disk**. SQLite [cannot coordinate processes] on a network file system,
 ///   so [`open`](Self::open) refuses those of Linux. It does not recognize those that run in user space

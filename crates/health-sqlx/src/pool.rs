@@ -219,7 +219,7 @@ fn close<DB: Database>(connection: PoolConnection<DB>) {
     connection.detach().close().now_or_never();
 }
 
-/// Converts an error of `sqlx`.
+/// Converts an sqlx error.
 pub fn server_error(error: Error, classify: Classify) -> ServerError {
     match error {
         Error::Database(error) => {

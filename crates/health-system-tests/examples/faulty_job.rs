@@ -1,4 +1,4 @@
-//! A replica for tests. The table `fault` says how long a round of its job takes, and whether it kills the process.
+//! A replica for tests. The `fault` table says how long a round of its job takes, and whether it kills the process.
 //!
 //! It reads `DATABASE_URL`, `HOSTNAME` and `PORT`, and `PERIOD` and `LEASE` in seconds.
 

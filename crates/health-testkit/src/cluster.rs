@@ -1,4 +1,4 @@
-//! Conformance tests for the stores of `health-cluster`. Each server crate runs them against its
+//! Conformance tests for `health-cluster`'s stores. Each server crate runs them against its
 //! store.
 
 #![cfg_attr(not(unix), allow(unused_imports, reason = "faults need signals"))]
@@ -146,7 +146,7 @@ pub async fn survives_outages(server: &mut Server, store: SharedStore) {
     store.delete("outage", &version).await.unwrap();
 }
 
-/// Waits until the store answers, and returns the version of the record `outage`.
+/// Waits until the store answers, and returns the version of the `outage` record.
 #[cfg(unix)]
 async fn wait_until_available(store: &dyn Store) -> Version {
     let begin = Instant::now();
@@ -289,19 +289,19 @@ async fn no_update_is_lost(open: &impl AsyncFn(&'static str) -> SharedStore) {
     assert_eq!(read_count(&*open("shop").await).await, WRITERS * WRITES);
 }
 
-/// Increments the record `count` this many times.
+/// Increments the `count` record this many times.
 pub async fn add_to_count(store: &dyn Store, times: u64) {
     for _ in 0..times {
         while !increment(store).await {}
     }
 }
 
-/// The number in the record `count`.
+/// The number in the `count` record.
 pub async fn read_count(store: &dyn Store) -> u64 {
     number(&value(store, "count").await.unwrap())
 }
 
-/// Increments the record `count`. Returns `false` if another member wrote first.
+/// Increments the `count` record. Returns `false` if another member wrote first.
 async fn increment(store: &dyn Store) -> bool {
     let record = store.get("count").await.unwrap();
     let count = record.as_ref().map_or(0, |record| number(&record.value)) + 1;

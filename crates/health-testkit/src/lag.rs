@@ -88,7 +88,7 @@ impl Routed {
     }
 }
 
-/// A monitor of one source of the leader `db1`, and a subscriber to its alerts.
+/// A monitor of one source of leader `db1`, and a subscriber to its alerts.
 pub struct Pager {
     health: Health,
     monitor: LagMonitor,

@@ -1,6 +1,6 @@
 //! Starts MariaDB servers and replicas of them, or MySQL servers if `HEALTH_MYSQL` is the path of a `mysqld`.
 //!
-//! Both refuse to run as root. Root runs them as the user `mysql`.
+//! Both refuse to run as root. Root runs them as the `mysql` user.
 
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
@@ -45,7 +45,7 @@ pub async fn start() -> Server {
     server
 }
 
-/// Creates the database `service`, the user `app` without special privileges, and the user `watcher`, who may read the
+/// Creates the `service` database, the `app` user without special privileges, and the `watcher` user, who may read the
 /// replication status.
 pub async fn create_users(port: u16) {
     let mut admin = admin(port).await;

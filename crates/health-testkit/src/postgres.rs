@@ -1,6 +1,6 @@
 //! Starts PostgreSQL servers and standbys of them: Debian's, unless `HEALTH_POSTGRES` is the path of another `postgres`.
 //!
-//! PostgreSQL refuses to run as root. Root runs it as the user `postgres` or `nobody`.
+//! PostgreSQL refuses to run as root. Root runs it as the `postgres` or `nobody` user.
 
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
@@ -17,7 +17,7 @@ use crate::template::DataTemplate;
 
 static TEMPLATE: DataTemplate = DataTemplate::new();
 
-/// A server with the database `service`, and the user `app` without privileges.
+/// A server with the `service` database, and the `app` user without privileges.
 pub async fn start() -> Server {
     start_with(None).await
 }
@@ -91,7 +91,7 @@ pub fn start_standby(primary: &Server) -> Server {
     })
 }
 
-/// The address of the database `service`.
+/// The address of the `service` database.
 pub fn address(user: &str, port: u16) -> String {
     format!("postgres://{user}:{PASSWORD}@127.0.0.1:{port}/service")
 }
@@ -114,7 +114,7 @@ pub async fn admin(port: u16) -> Client {
     }
 }
 
-/// A client of the user `app`.
+/// A client of the `app` user.
 pub async fn client(port: u16) -> Arc<Client> {
     Arc::new(open(&address("app", port)).await.unwrap())
 }

@@ -1,4 +1,4 @@
-//! A cluster of processes of the example `cluster_node`.
+//! A cluster of processes of the `cluster_node` example.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -38,7 +38,7 @@ impl Databases {
         Ok(databases)
     }
 
-    /// Runs `sql` in one transaction of PostgreSQL, and returns the result.
+    /// Runs `sql` in one PostgreSQL transaction, and returns the result.
     pub(crate) fn query(&self, sql: &str) -> Result<String> {
         let output = build::run(Command::new("psql").args(["-XAtqc", sql, &self.postgres()]))?;
         Ok(output.trim().to_owned())

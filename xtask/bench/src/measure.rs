@@ -1,4 +1,4 @@
-//! The list of measurements. Each is the function `run` of the module with its name.
+//! The list of measurements. Each is the `run` function of the module with its name.
 
 mod binary;
 mod busy;

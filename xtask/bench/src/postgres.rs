@@ -36,7 +36,7 @@ pub(crate) fn url(address: SocketAddr) -> String {
     format!("postgres://postgres@{address}/postgres")
 }
 
-/// Starts a server with its data in the empty `directory`. The user `postgres` needs no password.
+/// Starts a server with its data in the empty `directory`. The `postgres` user needs no password.
 pub(crate) fn start(directory: &Path) -> Result<Server> {
     run_script(directory, &[])
 }

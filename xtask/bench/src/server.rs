@@ -44,7 +44,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Starts an example that has the flag `--listen`, on a free port.
+    /// Starts an example that has the `--listen` flag, on a free port.
     pub(crate) fn start_example(program: &Path, arguments: &[&str]) -> Result<Self> {
         let mut command = Command::new(program);
         Self::start(command.args(["--listen", "127.0.0.1:0"]).args(arguments))

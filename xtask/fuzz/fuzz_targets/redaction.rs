@@ -6,7 +6,7 @@
 use health_core::integration::{MASK, Redaction};
 use libfuzzer_sys::fuzz_target;
 
-/// Of characters that end no value, and in no dictionary of libFuzzer.
+/// Of characters that end no value, and in no libFuzzer dictionary.
 const CREDENTIAL: &str = "Zq7Xv9Zq7Xv9";
 
 fuzz_target!(|text: &str| {

@@ -1,6 +1,6 @@
 //! Checks that adding our crates to a service leaves the service's own dependencies as they were.
 //!
-//! Cargo unifies features. So only a feature that is named after it may enable a crypto provider of rustls, a client's
+//! Cargo unifies features. So only a feature that is named after it may enable a rustls crypto provider, a client's
 //! TLS or a bundled library.
 
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ const SERVICE: &str = "xtask/service";
 const WORDS: [&str; 8] = [
     "aws", "bundled", "native", "openssl", "ring", "rustls", "tls", "vendored",
 ];
-/// rcgen uses the crate `ring` directly, which does not concern rustls.
+/// rcgen uses the `ring` crate directly, which does not concern rustls.
 const HARMLESS: [&str; 1] = ["rcgen/ring"];
 
 /// Each row has the dependencies of a service, the features of ours that it enables beyond all the ordinary ones, and

@@ -25,7 +25,7 @@ const PATHS: &[&str] = &["/live", "/startup", "/health", "/health/checks"];
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) fn run(sh: &Shell) -> Result<()> {
-    // The same build as in the step `build`.
+    // The same build as in the `build` step.
     cmd!(sh, "cargo build --workspace --examples --all-features").run()?;
     let folder = workspace::target(sh)?.join("debug/examples");
     for &(name, arguments) in EXAMPLES {

@@ -18,7 +18,7 @@ pub(super) fn eventually<T>(attempt: impl FnMut() -> Result<T>) -> Result<T> {
     retry(Duration::from_mins(3), attempt)
 }
 
-/// The Deployment and Service `node`, in a new namespace. Dropping it saves the logs and deletes the pods.
+/// The `node` Deployment and Service, in a new namespace. Dropping it saves the logs and deletes the pods.
 pub(super) struct App<'a> {
     sh: &'a Shell,
     namespace: String,

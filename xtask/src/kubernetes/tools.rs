@@ -7,7 +7,7 @@ use xshell::{Shell, cmd};
 
 use crate::workspace;
 
-/// Packages of conda-forge, each with a shell command that succeeds if the package is not needed.
+/// Packages from conda-forge, each with a shell command that succeeds if the package is not needed.
 const CONDA: &[(&str, &str)] = &[
     ("kubernetes-client=1.34", "which kubectl"),
     ("kubernetes-node=1.34", "which kubelet kube-proxy"),

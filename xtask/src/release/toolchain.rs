@@ -53,7 +53,7 @@ impl Toolchain {
         Ok(Self { sysroot })
     }
 
-    /// The command `cargo check` of this toolchain.
+    /// The `cargo check` command of this toolchain.
     pub(super) fn check<'a>(&self, sh: &'a Shell) -> Cmd<'a> {
         let sysroot = &self.sysroot;
         cmd!(sh, "{sysroot}/bin/cargo check --quiet --keep-going")

@@ -43,7 +43,7 @@ fn has_target(files: &Files, from: &str, link: &str) -> bool {
     })
 }
 
-/// Resolves a relative `link` in the file `from` to a path from the root; `None` if it is outside the root.
+/// Resolves a relative `link` in the `from` file to a path from the root; `None` if it is outside the root.
 fn resolve(from: &str, link: &str) -> Option<String> {
     let mut parts: Vec<&str> = from.split('/').collect();
     parts.pop();

@@ -101,7 +101,7 @@ impl RoundTripError {
         matches!(self, Self::Timeout(step, _) | Self::Failed(step, _) if *step != RoundTripStep::Wait)
     }
 
-    /// The value of the detail `result`.
+    /// The value of the `result` detail.
     pub(super) fn result(&self) -> &'static str {
         match self {
             Self::Timeout(..) => "timeout",

@@ -7,7 +7,7 @@ pub(super) fn generate() -> String {
     format!("health-probe {high:032x}{low:032x}")
 }
 
-/// Whether `received` is the token `sent`, unchanged or damaged, and not another message.
+/// Whether `received` is the `sent` token, unchanged or damaged, and not another message.
 pub(super) fn resembles(sent: &[u8], received: &[u8]) -> bool {
     // Different tokens share the prefix, and one digit in 16 by chance: far less than half.
     let same = sent.iter().zip(received).filter(|(a, b)| a == b).count();

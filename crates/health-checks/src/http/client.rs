@@ -1,4 +1,4 @@
-//! Sends requests with reqwest, for [`HttpCheck`](super::HttpCheck) and the command `health`.
+//! Sends requests with reqwest, for [`HttpCheck`](super::HttpCheck) and the `health` command.
 //!
 //! Errors never contain the URL. Their kind is [`TimedOut`](io::ErrorKind::TimedOut) after a timeout.
 

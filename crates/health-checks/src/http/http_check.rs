@@ -82,8 +82,8 @@ enum HttpClient {
 impl HttpCheck {
     /// Creates a check that sends a `GET` request to `url`.
     ///
-    /// Registration fails unless `url` is a valid `http` or `https` URL. `https` needs the feature `ring` or
-    /// `aws-lc-rs`.
+    /// Registration fails unless `url` is a valid `http` or `https` URL. `https` needs the `ring` or `aws-lc-rs`
+    /// feature.
     pub fn new(url: &str) -> Self {
         Self(Exchange::new(url, HttpClient::Own(Client::default()))).update(|exchange| {
             let has_tls = cfg!(any(feature = "aws-lc-rs", feature = "ring"));

@@ -19,6 +19,6 @@ mod redirect;
 
 pub use certificate_check::CertificateCheck;
 pub use http_check::HttpCheck;
-/// The version of reqwest that [`HttpCheck::with_client`] takes.
+/// The reqwest version that [`HttpCheck::with_client`] takes.
 #[doc(no_inline)]
 pub use reqwest;

@@ -16,7 +16,7 @@ const NAME: &str = "tcp";
 /// Checks that a TCP port accepts connections. Use it for a server that has no more specific check.
 ///
 /// The check is healthy if any address of the host accepts the connection, and unhealthy otherwise. The kernel accepts
-/// connections even if the program behind the port hangs, so prefer `HttpCheck` (feature `http`) for an HTTP server.
+/// connections even if the program behind the port hangs, so prefer `HttpCheck` (`http` feature) for an HTTP server.
 ///
 /// # Servers that count connections
 ///

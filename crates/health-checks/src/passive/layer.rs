@@ -28,7 +28,7 @@ impl<S> Layer<S> for RateRecorder {
 ///
 /// A 5xx status, an error and a panic count as errors. A cancelled request counts with its latency only.
 ///
-/// The responses of `health-http` are not recorded. Otherwise the 503 of a readiness probe would be an error, and keep
+/// Responses from `health-http` are not recorded. Otherwise the 503 of a readiness probe would be an error, and keep
 /// the node from becoming ready again.
 #[derive(Clone, Debug)]
 pub struct RateService<S> {
@@ -73,7 +73,7 @@ enum RequestState {
     Succeeded,
     /// The service returned an error, or a 5xx status.
     Failed,
-    /// The response is one of `health-http`, and is not recorded.
+    /// The response comes from `health-http`, and is not recorded.
     Probe,
 }
 

@@ -199,7 +199,7 @@ impl ServerError {
         Self { latency_ms, ..self }
     }
 
-    /// The public message about the server `name`, and the error for the log.
+    /// The public message about the server called `name`, and the error for the log.
     #[doc(hidden)]
     pub fn into_parts(self, name: &str) -> (String, Option<BoxError>) {
         (self.message(name), self.error)

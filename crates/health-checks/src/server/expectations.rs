@@ -119,7 +119,7 @@ fn judge_replication(name: &str, expected: DatabaseRole, state: &ServerState) ->
     }
 }
 
-/// Compares the role of the server `name` with the expected one.
+/// Compares the role of the server called `name` with the expected one.
 pub fn judge_role(name: &str, expected: DatabaseRole, role: DatabaseRole) -> Assessment {
     if role == expected {
         return (Status::Healthy, format!("is a {role}"));

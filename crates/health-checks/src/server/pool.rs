@@ -28,7 +28,7 @@ pub trait Pool: Send + Sync + 'static {
 
     /// Returns a login outside of the pool. With `None`, a timeout of the pool means that the pool is full.
     ///
-    /// `health-sqlx` returns `None`, and logs in by itself. A pool of sqlx retries a refused connection without
+    /// `health-sqlx` returns `None`, and logs in by itself. An sqlx pool retries a refused connection without
     /// reporting it, so an empty pool and a lag source need a login too, to report the reason at once. This login runs
     /// only for a check on a pool that has connections. If you change how its result is judged, change both.
     fn login(&self) -> Option<Login>;

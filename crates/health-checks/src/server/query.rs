@@ -32,7 +32,8 @@ pub type QueryResult<Row> = Result<Vec<Row>, BoxError>;
 ///
 /// Enable TCP keepalive in the client, so that a query to a vanished host ends.
 pub trait Query: Send + Sync + 'static {
-    /// The type of a row: `String` for PostgreSQL, and `Row` of `health-mysql`. `ConnectionSource::new` has an example.
+    /// The type of a row: `String` for PostgreSQL, and `health_mysql::Row` for MySQL. `ConnectionSource::new` has an
+    /// example.
     type Row;
 
     /// Runs one statement without parameters, and returns its rows.

@@ -20,9 +20,9 @@ const MAX_LIMIT: f64 = 100_000.0;
 /// CPU limit has no effect on it. To notice a container that is throttled at that limit, use
 /// [`CpuUsageCheck`](super::CpuUsageCheck).
 ///
-/// The check is degraded from a five-minute average of 2 per core, and unhealthy from 4. At 2, the alert
-/// `NodeSystemSaturation` of [node-exporter's mixin] warns. The check is registered as `cpu-load`, and runs every 60 s
-/// with a timeout of 60 s. Its details are `load_per_core`, `cores`, `load_1m`, `load_5m` and `load_15m`.
+/// The check is degraded from a five-minute average of 2 per core, and unhealthy from 4. At 2, the
+/// `NodeSystemSaturation` alert in [node-exporter's mixin] warns. The check is registered as `cpu-load`, and runs every
+/// 60 s with a timeout of 60 s. Its details are `load_per_core`, `cores`, `load_1m`, `load_5m` and `load_15m`.
 ///
 /// [node-exporter's mixin]: https://github.com/prometheus/node_exporter/blob/master/docs/node-mixin/config.libsonnet
 ///

@@ -13,7 +13,7 @@ use crate::limits::{FRACTIONS, StatusLimits, percent};
 use crate::validation::{Validated, Validation, require};
 
 const NAME: &str = "memory";
-/// At 90 %, the alert `NodeMemoryHighUtilization` of node-exporter's mixin warns.
+/// At 90 %, the `NodeMemoryHighUtilization` alert in node-exporter's mixin warns.
 const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 /// Shorter than that of the other system checks, because a leak can exhaust the memory within a minute.
 const INTERVAL: Duration = Duration::from_secs(5);

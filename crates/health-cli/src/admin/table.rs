@@ -41,7 +41,7 @@ pub(super) fn render(result: &Value) -> String {
     align(&lines, 2).join("\n") + "\n"
 }
 
-/// The text of `row` in the column `name`.
+/// The text of `row` in the column called `name`.
 fn column(row: &Value, name: &str) -> String {
     let Some(value) = row.get(name) else {
         return String::new();

@@ -337,7 +337,7 @@ async fn a_rotation_applies_at_once_despite_a_malformed_line() {
     node.expect("wrong", "maintenance on URL", 1, "token");
 }
 
-/// Its command `members` returns how many others were running at its start.
+/// Its `members` command returns how many others were running at its start.
 struct SlowReads;
 
 impl Extension for SlowReads {

@@ -1,4 +1,4 @@
-//! The command `health` as a process, against real servers.
+//! The `health` command as a process, against real servers.
 #![allow(
     clippy::disallowed_methods,
     clippy::unwrap_used,

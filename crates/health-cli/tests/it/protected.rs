@@ -32,7 +32,7 @@ fn file_option(option: &str, line: &str) -> (TempPath, String) {
     (file.into_temp_path(), argument)
 }
 
-/// Terminates TLS in front of the port `backend`.
+/// Terminates TLS in front of the `backend` port.
 async fn tls_proxy(identity: &Identity, protocol: &str, backend: u16) -> u16 {
     let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).unwrap();
@@ -132,7 +132,7 @@ async fn credentials_are_sent_only_to_a_verified_server() {
         });
         interrupt(child);
     }
-    // With gRPC, the header `host` names the server, and the target gives its address.
+    // With gRPC, the `host` header names the server, and the target gives its address.
     let target = format!("grpcs:127.0.0.1:{grpc}");
     let (code, line) = probe(&[&target, &token, &ca, "--header=host: localhost"]);
     assert_eq!(code, 0, "{line}");

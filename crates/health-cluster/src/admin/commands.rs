@@ -67,7 +67,7 @@ impl AdminExtension {
     }
 }
 
-/// Whether `arguments` request the forced maintenance of the member `name`.
+/// Whether `arguments` request the forced maintenance of the member called `name`.
 fn is_forced_on(name: &str, arguments: &Value) -> bool {
     MaintenanceRequest::deserialize(arguments)
         .is_ok_and(|request| request.force && request.is_for(name))

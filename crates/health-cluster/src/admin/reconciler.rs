@@ -126,7 +126,7 @@ pub(super) async fn synchronize(
     Ok(desired)
 }
 
-/// Acts on a record that was read after the revision `announced`, and announces the record to the other members.
+/// Acts on a record that was read after the `announced` revision, and announces the record to the other members.
 pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
     let stored = desired.maintenance_of(&shared.me.name);
     let mut applied = shared.admin.applied();

@@ -55,7 +55,7 @@ impl<T> Subscriber<T> {
 }
 
 impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
-    /// Registers the check of the document `name`, and applies the active version if it can be read.
+    /// Registers the check of the document called `name`, and applies the active version if it can be read.
     pub(crate) async fn register(
         cluster: &Cluster,
         name: &str,

@@ -1,4 +1,4 @@
-//! Reports on the membership as the check `cluster`.
+//! Reports on the membership as the `cluster` check.
 
 use std::time::Duration;
 

@@ -20,7 +20,7 @@ pub(crate) fn observe(shared: &Shared) {
     let mut changes = state
         .incidents
         .observe(members, is_logger, now, clock::wall());
-    // The check `cluster` logs a fault that changes its status.
+    // The `cluster` check logs a fault that changes its status.
     changes.retain(|change| {
         let (IncidentChange::Begun(Incident { check, .. }) | IncidentChange::Ended(check)) = change;
         !state.logged_reason.contains(&format!("({check})"))

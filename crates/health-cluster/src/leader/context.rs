@@ -54,7 +54,7 @@ impl Context {
             .collect()
     }
 
-    /// The state of the term `epoch`. A job may hear of a shutdown before the member's task does, so this looks at
+    /// The state of term `epoch`. A job may hear of a shutdown before the member's task does, so this looks at
     /// the node too.
     pub(crate) fn term_state(&self, epoch: u64) -> TermState {
         self.follow_shutdown();

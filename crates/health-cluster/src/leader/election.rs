@@ -343,7 +343,7 @@ mod tests {
         }
     }
 
-    /// The record with the version `version`, as `leader` wrote it.
+    /// The record with this `version`, as `leader` wrote it.
     fn record(version: u64, leader: Option<&str>, epoch: u64) -> ElectionEvent {
         let lease_record = LeaseRecord {
             epoch,

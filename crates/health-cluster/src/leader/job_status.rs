@@ -225,7 +225,7 @@ mod tests {
     const RUNNING: &str = ", and an attempt is running";
     const NOWHERE: &str = "is not running, because no member has it";
 
-    /// A leader without the job `a`, or one that publishes `state` for it.
+    /// A leader without job `a`, or one that publishes `state` for it.
     fn jobs(state: &str) -> Option<JobStates> {
         let rounds = |failure: Option<&str>| Rounds {
             failure: failure.map(str::to_owned),

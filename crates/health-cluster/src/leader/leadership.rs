@@ -109,7 +109,7 @@ impl State {
         self.term.map(|term| term.epoch)
     }
 
-    /// Whether a request to stop applies to the term `epoch`.
+    /// Whether a request to stop applies to term `epoch`.
     fn is_stopping(&self, epoch: u64) -> bool {
         match self.stop {
             None => false,
@@ -210,7 +210,7 @@ impl Leadership {
         self.epoch() != Some(epoch)
     }
 
-    /// The time until the term `epoch` expires, unless it is renewed.
+    /// The time until term `epoch` expires, unless it is renewed.
     fn remaining(&self, epoch: u64) -> Duration {
         let term = self.state.borrow().term;
         match term {
@@ -223,7 +223,7 @@ impl Leadership {
         let _ = self.state.subscribe().wait_for(condition).await;
     }
 
-    /// Returns a guard that delays a handover, unless the term `epoch` is over or its handover has begun.
+    /// Returns a guard that delays a handover, unless term `epoch` is over or its handover has begun.
     pub(crate) async fn begin_work(&self, epoch: u64) -> Result<RwLockReadGuard<'_, ()>, Halt> {
         let working = self.working.read().await;
         match self.term_state(epoch) {
@@ -233,7 +233,7 @@ impl Leadership {
         }
     }
 
-    /// The state of the term `epoch` at this moment.
+    /// The state of term `epoch` at this moment.
     pub(crate) fn term_state(&self, epoch: u64) -> TermState {
         if self.is_over(epoch) {
             return TermState::Over;
@@ -246,7 +246,7 @@ impl Leadership {
         }
     }
 
-    /// Awaits `work`, or drops it when the term `epoch` is over.
+    /// Awaits `work`, or drops it when term `epoch` is over.
     pub(crate) async fn during<F: Future>(&self, epoch: u64, work: F) -> Result<F::Output, Halt> {
         tokio::select! {
             biased;
@@ -282,7 +282,7 @@ impl Leadership {
         self.state.send_modify(|state| state.must_drop = true);
     }
 
-    /// Completes when the handover of the term `epoch` has begun.
+    /// Completes when the handover of term `epoch` has begun.
     pub(crate) async fn stop_requested(&self, epoch: u64) {
         self.wait_for(|state| state.is_stopping(epoch)).await;
     }
@@ -301,7 +301,7 @@ impl Leadership {
         let _ = self.watch().wait_for(|_| false).await;
     }
 
-    /// Waits until the election has noticed the end of the term `epoch`.
+    /// Waits until the election has noticed the end of term `epoch`.
     pub(crate) async fn wait_for_change(&self, epoch: u64) {
         self.wait_for(|state| state.epoch() != Some(epoch)).await;
     }
@@ -318,7 +318,7 @@ impl Leadership {
         }
     }
 
-    /// Completes when the term `epoch` is over. Reads the clock whenever it is polled, because timers are
+    /// Completes when term `epoch` is over. Reads the clock whenever it is polled, because timers are
     /// late after a suspension.
     pub(crate) async fn ended(self, epoch: u64) {
         let mut noticed = pin!(async {

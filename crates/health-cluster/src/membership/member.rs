@@ -241,7 +241,7 @@ impl Member {
         }
     }
 
-    /// Returns the version of the shared document `name` that the member has applied, to follow the rollout of a
+    /// Returns the version of the shared document called `name` that the member has applied, to follow the rollout of a
     /// change.
     ///
     /// The version is 0 for the default, and while the member has no value. It is `None` if the member does not use the
@@ -259,7 +259,7 @@ impl Member {
         }
     }
 
-    /// Whether the check `name` fails on this member.
+    /// Whether the check called `name` fails on this member.
     pub(crate) fn fails(&self, name: &str) -> bool {
         self.critical
             .iter()

@@ -62,7 +62,7 @@ impl From<health_core::Error> for RecoveryError {
 impl Recovery {
     /// Creates a recovery that runs `action` on a member whose requests fail while those of the others succeed.
     ///
-    /// Pass the `Shutdown` of `health-shutdown` as the action to restart the member.
+    /// Pass `health-shutdown`'s `Shutdown` as the action to restart the member.
     ///
     /// The member's error rate must be unhealthy for longer than the window of the `RateCheck`. Meanwhile more than
     /// half of all members must be *well*, which means ready and with a healthy error rate. A member with fewer

@@ -30,7 +30,8 @@ pub(crate) struct Cooldowns {
 }
 
 impl Cooldowns {
-    /// Starts the cooldown `key` unless it is still running, and returns whether it did. Removes those that are over.
+    /// Starts the cooldown for `key` unless it is still running, and returns whether it did. Removes those that are
+    /// over.
     fn start(&mut self, key: &str, now_ms: u64, end_ms: u64) -> bool {
         self.ends.retain(|_, end| *end > now_ms);
         if self.ends.contains_key(key) {

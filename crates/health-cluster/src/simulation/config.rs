@@ -19,7 +19,7 @@ use crate::config::validator::Validator;
 
 const KEY: &str = "config/number";
 
-/// A member that uses the document `number`. Member 1 refuses multiples of 5.
+/// A member that uses the `number` document. Member 1 refuses multiples of 5.
 struct User {
     cluster: Cluster,
     task: JoinHandle<()>,

@@ -164,7 +164,7 @@ impl Service {
         self.state().is_repaired = false;
     }
 
-    /// Replaces the process of the replica `name`, if it is running.
+    /// Replaces the process of the replica called `name`, if it is running.
     pub(super) fn deploy(&self, name: u64) {
         let mut state = self.state();
         if let Some(process) = state.processes.get(&name) {
@@ -205,7 +205,7 @@ impl Service {
         })
     }
 
-    /// Whether a member is running, and the check `cluster` is healthy on all running members.
+    /// Whether a member is running, and the `cluster` check is healthy on all running members.
     pub(super) fn is_healthy(&self) -> bool {
         let state = self.state();
         let is_healthy = |process: &Arc<Process>| {

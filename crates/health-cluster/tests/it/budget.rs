@@ -22,7 +22,7 @@ use super::{crash, node};
 /// Long enough for a failure to be found, published and decided on.
 const DECISION_TIME: Duration = Duration::from_secs(5);
 
-/// A member with the critical check `db`.
+/// A member with a critical `db` check.
 struct Replica {
     health: Health,
     cluster: Cluster,

@@ -19,7 +19,7 @@ use crate::{crash, join, node, wait_for_leadership};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A member that uses the document `limit`, and has the check `db`.
+/// A member that uses the `limit` document, and has the `db` check.
 struct User {
     health: Health,
     cluster: Cluster,

@@ -29,7 +29,7 @@ enum Plan {
     Hang,
 }
 
-/// Members with the default timings and the job `import`.
+/// Members with the default timings and the `import` job.
 #[derive(Clone)]
 struct Fleet {
     store: FaultyStore,

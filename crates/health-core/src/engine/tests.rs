@@ -111,7 +111,7 @@ impl Engine {
         key
     }
 
-    /// Takes one step per second on the reporter `part`: `h` healthy, `u` unhealthy, `s` stopping, `d` dropped,
+    /// Takes one step per second on the `part` reporter: `h` healthy, `u` unhealthy, `s` stopping, `d` dropped,
     /// `b` a heartbeat, `-` disabled, `+` enabled, `!` the shutdown of the node, `.` nothing.
     fn play(&mut self, heartbeat: Option<u64>, steps: &str) {
         let spec = spec("part", |spec| spec.max_age = heartbeat.map(secs));
@@ -417,7 +417,7 @@ fn a_run_that_hangs_is_logged_once_even_if_the_sweeper_is_late() {
         state.message,
         "no result within 2s; still running after 1200 s"
     );
-    // The critical policy of health-shutdown reads these.
+    // health-shutdown's critical policy reads these.
     assert_eq!(state.status, CheckStatus::Unhealthy);
     assert_eq!(state.confirmation, None);
     assert_eq!(state.consecutive_failures, 300);

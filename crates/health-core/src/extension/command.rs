@@ -47,7 +47,7 @@ impl CommandError {
 type Execution = Pin<Box<dyn Future<Output = Result<Value, CommandError>> + Send>>;
 type Summarize = dyn Fn(&Value) -> Option<Summary> + Send + Sync;
 
-/// A command that the admin service of `health-http` offers. The service authenticates the operator, checks the role,
+/// A command that `health-http`'s admin service offers. The service authenticates the operator, checks the role,
 /// and writes the audit log. In a cluster, the page shows the command's name and, unless the command requires
 /// [`Role::Admin`], its error.
 ///

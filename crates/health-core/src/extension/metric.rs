@@ -1,6 +1,6 @@
 //! Metrics as plain data, so that an extension needs no metrics library.
 
-/// A metric family in the data model of Prometheus.
+/// A metric family in the Prometheus data model.
 ///
 /// # Examples
 ///

@@ -10,7 +10,7 @@ use crate::model::status::Status;
 
 /// A response to a failure, which `health-cluster` runs with a cooldown and a timeout.
 ///
-/// A closure is an action. So is the `Shutdown` of `health-shutdown`, which restarts the process.
+/// A closure is an action. So is `health-shutdown`'s `Shutdown`, which restarts the process.
 ///
 /// **Experimental**, like `health-cluster`'s `recovery` feature: it may change in any minor release.
 #[async_trait]

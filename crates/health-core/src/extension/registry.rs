@@ -40,7 +40,7 @@ pub trait Extension: Any + Send + Sync {
         Vec::new()
     }
 
-    /// Returns tables for the page of `health-http`, one for each kind of row. A table without rows is not shown.
+    /// Returns tables for `health-http`'s page, one for each kind of row. A table without rows is not shown.
     fn sections(&self) -> Vec<Section> {
         Vec::new()
     }
@@ -51,7 +51,7 @@ pub trait Extension: Any + Send + Sync {
         None
     }
 
-    /// Returns commands for the `AdminServer` of `health-http`. Their results are not redacted.
+    /// Returns commands for `health-http`'s `AdminServer`. Their results are not redacted.
     ///
     /// **Experimental**, like `health-http`'s `admin` feature: it may change in any minor release.
     fn commands(&self) -> Vec<Command> {

@@ -24,7 +24,7 @@ impl Summary {
         }
     }
 
-    /// Creates a summary of an action that concerns the member `name`.
+    /// Creates a summary of an action that concerns the member called `name`.
     pub fn of_member(action: impl Into<String>, name: &str) -> Self {
         Self::new(action, format!("member {name}"))
     }

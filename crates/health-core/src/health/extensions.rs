@@ -32,7 +32,7 @@ impl Health {
         Ok(())
     }
 
-    /// Removes the extension `name`, if there is one.
+    /// Removes the extension called `name`, if there is one.
     pub fn detach(&self, name: &str) {
         // Dropped after the lock, because dropping it runs user code.
         let _removed = self.inner.extensions.lock().remove(name);
@@ -63,7 +63,7 @@ pub fn extension_state(health: &Health) -> ExtensionState {
     state
 }
 
-/// The [JSON](Extension::json) of the extension `name`.
+/// The [JSON](Extension::json) of the extension called `name`.
 pub fn extension_json(health: &Health, name: &str) -> Option<Value> {
     let extension = health.inner.extensions.lock().get(name).cloned()?;
     let json = catch(|| extension.json()).ok()??;
@@ -95,14 +95,14 @@ pub fn extension_sections(health: &Health) -> BTreeMap<String, Vec<Section>> {
     by_name
 }
 
-/// The [command](Extension::commands) `name`, from the first extension that has it.
+/// The [command](Extension::commands) called `name`, from the first extension that has it.
 pub fn extension_command(health: &Health, name: &str) -> Option<Command> {
     let commands = read_all(health, |_, extension| extension.commands()).concat();
     commands.into_iter().find(|command| command.name() == name)
 }
 
 /// The [audit log](Extension::audit_log) of the first extension that has one. Without one, entries are only
-/// `tracing` events with the target `health::audit`.
+/// `tracing` events with the `health::audit` target.
 pub fn audit_log(health: &Health) -> Arc<dyn AuditLog> {
     let logs = read_all(health, |_, extension| extension.audit_log());
     let first = logs.into_iter().flatten().next();

@@ -81,7 +81,7 @@ impl Health {
     }
 }
 
-/// The arguments of an operator's command `maintenance`.
+/// The arguments of an operator's `maintenance` command.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

@@ -126,8 +126,8 @@ impl Outcome {
     }
 
     /// Replaces all details by the fields of `details`, such as a struct that derives
-    /// `Serialize`. A value without fields becomes the one detail `value`; one that cannot be
-    /// serialized becomes the detail `details_error`.
+    /// `Serialize`. A value without fields becomes a single `value` detail; one that cannot be
+    /// serialized becomes a `details_error` detail.
     ///
     /// # Examples
     ///

@@ -1,5 +1,5 @@
 //! Replaces credentials of known shapes by `***`: the user info of URLs, the values of secret keys in `KEY=value` and
-//! in JSON, the parameter `key` of a URL, and headers with credentials. Prose is left alone. One pass, linear in the
+//! in JSON, the `key` parameter of a URL, and headers with credentials. Prose is left alone. One pass, linear in the
 //! input.
 
 use std::borrow::Cow;
@@ -161,7 +161,8 @@ impl Redaction {
     }
 }
 
-/// Whether `text` ends with the parameter `key` of a URL's query. Elsewhere that word is prose, as in `duplicate key=5`.
+/// Whether `text` ends with the `key` parameter of a URL's query. Elsewhere that word is prose, as in
+/// `duplicate key=5`.
 fn ends_with_key_parameter(text: &str) -> bool {
     let start = text.len().saturating_sub("?key".len());
     let end = rest_of(text, start);

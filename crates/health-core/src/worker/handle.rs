@@ -20,8 +20,8 @@ use crate::sanitize::error_chain;
 use crate::sanitize::redact::Redaction;
 use crate::sync::lock;
 
-/// The handle that a worker uses to run its jobs, and to learn that it must stop. `Shutdown::spawn_worker` of
-/// `health-shutdown` and `Job::endless` of `health-cluster` provide it.
+/// The handle that a worker uses to run its jobs, and to learn that it must stop. `health-shutdown`'s
+/// `Shutdown::spawn_worker` and `health-cluster`'s `Job::endless` provide it.
 ///
 /// Write an ordinary tokio loop, and wrap each job in [`attempt`](Self::attempt). **Only attempts are timed.** The loop
 /// may wait in any way and for any time, so a hang outside of an attempt goes unnoticed, as in a plain task.
@@ -195,11 +195,11 @@ impl Worker {
     /// Attempts may be concurrent or nested, and each is overdue by its own clock.
     ///
     /// A degraded worker fails no probe. Its check is updated every tenth of the timeout, but at least once a second,
-    /// and shows the latest result of each action. In an endless job of a cluster, that check is `cluster`. With the
-    /// option `on_panic` of `health-shutdown`, a panic is not caught, and ends the service. That option does not apply to
-    /// the jobs of a cluster.
+    /// and shows the latest result of each action. In an endless job of a cluster, that check is `cluster`. With
+    /// `health-shutdown`'s `on_panic` option, a panic is not caught, and ends the service. That option does not apply
+    /// to the jobs of a cluster.
     ///
-    /// The metric `health_worker_attempts_total` counts the attempts that `succeeded`, `failed` or were `cancelled`.
+    /// The `health_worker_attempts_total` metric counts the attempts that `succeeded`, `failed` or were `cancelled`.
     /// For an endless job it is `health_cluster_job_attempts_total`.
     ///
     /// This method does not retry the job, or cancel it for being slow. It cancels only in an endless job that has ended

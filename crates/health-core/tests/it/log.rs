@@ -26,7 +26,7 @@ fn follow(log: &Log) -> impl FnMut() -> Vec<String> + use<'_> {
     }
 }
 
-/// A ready node with the critical reporter `db`.
+/// A ready node with a critical `db` reporter.
 fn node() -> (Health, Reporter) {
     let health = Health::new();
     let db = health

@@ -56,7 +56,7 @@ async fn wrong_credentials_are_reported_and_not_shown() {
     admin.user_add("guest", "right", None).await.unwrap();
     admin.auth_enable().await.unwrap();
 
-    // The user `guest` may read nothing, but the quorum answers.
+    // The `guest` user may read nothing, but the quorum answers.
     let endpoint = endpoint(&server);
     for user in ["root", "guest"] {
         let options = |options: ConnectOptions| options.with_user(user, "right");

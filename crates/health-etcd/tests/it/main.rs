@@ -38,7 +38,7 @@ fn start(arguments: &'static [&'static str]) -> Server {
     })
 }
 
-/// The command of the member `name` of a cluster with these members and peer ports.
+/// The command of the member called `name` of a cluster with these members and peer ports.
 fn member(directory: &Path, port: u16, name: &str, peers: &[(&str, u16)]) -> Command {
     let at = |port: u16| format!("http://127.0.0.1:{port}");
     let peer = peers.iter().find(|(peer, _)| *peer == name).unwrap().1;

@@ -82,7 +82,7 @@ async fn a_refusal_names_its_remedy() {
     }
 }
 
-/// Some releases of etcd deny the status to this user, but that of Debian 12 does not.
+/// Some etcd releases deny the status to this user, but Debian 12's does not.
 #[tokio::test]
 async fn the_check_of_an_ordinary_user_passes_until_an_alarm_or_a_lost_quorum() {
     let server = start_with_roles(&["--quota-backend-bytes", "100000"]).await;

@@ -35,7 +35,7 @@ pub(super) fn response(response: Response<Body>) -> HttpResponse {
     }
     let body = ActixBody(response.into_body());
     if body.size() == BodySize::Stream {
-        // The middleware `Compress` would buffer the events.
+        // The `Compress` middleware would buffer the events.
         converted.insert_header(ContentEncoding::Identity);
     }
     converted.body(body)

@@ -222,7 +222,7 @@ fn describe(title: &str, object: &Value) -> String {
     words.join(" ")
 }
 
-/// The command `maintenance`, unless a cluster provides it.
+/// The `maintenance` command, unless a cluster provides it.
 fn local_maintenance(health: Health) -> Command {
     Command::new(
         MaintenanceRequest::COMMAND,

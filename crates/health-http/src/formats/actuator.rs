@@ -1,4 +1,4 @@
-//! The health endpoint of Spring Boot Actuator, version 3 of its media type.
+//! Spring Boot Actuator's health endpoint, version 3 of its media type.
 //!
 //! A status is `UP`, `DOWN`, `OUT_OF_SERVICE` or `UNKNOWN`, and has a `description` if something is
 //! wrong. Spring has no degraded status: that is `UP` with a description.

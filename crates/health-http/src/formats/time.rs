@@ -64,7 +64,7 @@ mod tests {
                 "2023-11-14T22:13:20.123Z",
             ),
             (
-                // In the year 19391. The `SystemTime` of Windows ends in 30828.
+                // In the year 19391. On Windows, `SystemTime` ends in 30828.
                 epoch + Duration::from_secs(1 << 39),
                 "9999-12-31T23:59:59.000Z",
             ),

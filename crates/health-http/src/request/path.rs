@@ -20,7 +20,7 @@ pub(crate) enum Route<'a> {
     Summary,
     /// The past runs of a check.
     History(&'a str),
-    /// A path of Spring Boot Actuator, which stands for one of the others.
+    /// A Spring Boot Actuator path, which stands for one of the others.
     Actuator(ActuatorPath<'a>),
     Events,
     Page,
@@ -51,7 +51,7 @@ impl Route<'_> {
         )
     }
 
-    /// The value of the label `route` in the metrics.
+    /// The value of the `route` label in the metrics.
     pub(crate) fn label(self) -> &'static str {
         match self {
             Self::Report | Self::Probe(Probe::Health) => "health",
@@ -82,7 +82,7 @@ pub(crate) fn route(path: &str) -> Option<Route<'_>> {
     };
     Some(match path {
         "/" => Route::Report,
-        // `readiness` and `liveness` are those of Micronaut, `started` is that of MicroProfile.
+        // `readiness` and `liveness` are Micronaut's, `started` is MicroProfile's.
         "/ready" | "/readyz" | "/readiness" => Route::Probe(Probe::Ready),
         "/live" | "/livez" | "/liveness" | "/healthz" => Route::Probe(Probe::Live),
         "/startup" | "/startupz" | "/started" => Route::Probe(Probe::Startup),

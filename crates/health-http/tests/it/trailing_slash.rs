@@ -37,7 +37,7 @@ const NOT_SERVED: [&str; 11] = [
     "/readyz//",
 ];
 
-/// Each path, with the status code `otherwise` for those that are not served.
+/// Each path, with the `otherwise` status code for those that are not served.
 fn cases(otherwise: u16) -> impl Iterator<Item = (&'static str, u16)> {
     let others = NOT_SERVED.map(|path| (path, otherwise));
     SERVED.into_iter().chain(others)

@@ -22,7 +22,7 @@ impl LagMonitor {
     /// # Errors
     ///
     /// Fails while the source of a follower cannot prove its lag. That is permanent if the source does not know the
-    /// primary, but it can also happen during a switchover of MySQL. So read from the leader instead of failing the
+    /// primary, but it can also happen during a MySQL switchover. So read from the leader instead of failing the
     /// request.
     ///
     /// # Examples

@@ -230,7 +230,7 @@ pub enum Evidence {
     /// The follower has not yet reached the first position that the monitor saw on the leader, and the server reports
     /// no plausible lag.
     Incomplete,
-    /// The follower is still copying older data, like a new subscriber of PostgreSQL. The check is degraded meanwhile.
+    /// The follower is still copying older data, like a new PostgreSQL subscriber. The check is degraded meanwhile.
     Copying,
     /// The source [cannot prove](Sample::unproven()) the lag, however long it is polled.
     Unprovable,

@@ -38,7 +38,7 @@ impl Point {
         self.at.saturating_add(passed).min(to.at.max(self.at))
     }
 
-    /// By how much the segment from here to `to` may be off without the point `middle`.
+    /// By how much the segment from here to `to` may be off without the `middle` point.
     fn error_without(&self, middle: &Self, to: &Self) -> f64 {
         let moved = if self.position == to.position {
             0

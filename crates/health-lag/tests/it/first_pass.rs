@@ -23,7 +23,7 @@ fn behind(lag: u64) -> impl Fn(u64) -> Sample {
     move |second| Sample::new(HOUR + second, HOUR + second - lag)
 }
 
-/// Pushes a sample of the follower `b` once a second. Returns the seconds in which the node was ready.
+/// Pushes a sample of follower `b` once a second. Returns the seconds in which the node was ready.
 async fn ready_seconds(
     (health, monitor): &(Health, LagMonitor),
     seconds: u64,

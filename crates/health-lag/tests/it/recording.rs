@@ -1,4 +1,4 @@
-//! A recorded trace of PostgreSQL: the lag is right, the stop is found, and there is no false alarm.
+//! A recorded PostgreSQL trace: the lag is right, the stop is found, and there is no false alarm.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A follower that reports its position every 10 s, such as a logical consumer of PostgreSQL.
+//! A follower that reports its position every 10 s, such as a logical PostgreSQL consumer.
 
 use std::time::Duration;
 

@@ -118,7 +118,7 @@ fn normalize(text: &str) -> String {
     text.to_lowercase().replace(['-', '_'], "")
 }
 
-/// Parses `ssl-mode`, or its equivalent in the clients of Go, Java, Node.js and Prisma.
+/// Parses `ssl-mode`, or its equivalent in the Go, Java, Node.js and Prisma clients.
 fn parse_mode(name: &str, key: &str, word: &str) -> Result<Mode, InvalidSettings> {
     Ok(match (key, word) {
         (_, "disabled" | "disable" | "false") => Mode::Disabled,

@@ -31,8 +31,8 @@ impl From<Pool> for ConnectionSource {
     }
 }
 
-/// Creates a source with a dedicated connection. TLS needs our feature `ring` or `aws-lc-rs`, or a TLS feature of
-/// `mysql_async`.
+/// Creates a source with a dedicated connection. TLS needs our `ring` or `aws-lc-rs` feature, or one of `mysql_async`'s
+/// TLS features.
 impl From<Opts> for ConnectionSource {
     fn from(opts: Opts) -> Self {
         Self(Box::new(OwnConnection::new(opts, false)))
@@ -53,11 +53,11 @@ impl ConnectionSource {
     ///
     /// `ssl-ca` is a PEM file. Without it, both `VERIFY` modes use the system's roots, and verify the host name.
     /// `ssl-cert` and `ssl-key` are the PEM files of a client certificate. The files are read for each new connection.
-    /// A Unix socket uses no TLS. The URL may also have the parameters of `mysql_async`, such as `require_ssl`, and
+    /// A Unix socket uses no TLS. The URL may also have `mysql_async`'s parameters, such as `require_ssl`, and
     /// those of other clients that hosting providers use, such as `sslaccept=strict` or `tls=true`.
     ///
     /// `mysql_async` cannot use a server certificate of X.509 version 1. Every mode but `DISABLED` needs the
-    /// feature `ring` or `aws-lc-rs`. `mysql_async` takes no crypto provider, so the first connection installs that of
+    /// `ring` or `aws-lc-rs` feature. `mysql_async` takes no crypto provider, so the first connection installs that of
     /// the feature if the process has none.
     ///
     /// The first query opens the connection. It is replaced when it has ended, and once a minute, so that a changed

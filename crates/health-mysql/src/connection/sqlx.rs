@@ -1,4 +1,4 @@
-//! A pool of `sqlx`. Compiled once for each version.
+//! An sqlx pool. Compiled once for each version.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! The GTIDs of MariaDB, which name the last transaction of a domain.
+//! MariaDB's GTIDs, which name the last transaction of a domain.
 
 use super::gtid_set::GtidSet;
 

@@ -32,7 +32,7 @@ impl HeartbeatAge {
         self.reads.push_back(Read { heartbeat, started });
     }
 
-    /// A replica with the heartbeat `applied` has all writes from before this time. Discards older reads.
+    /// A replica with the `applied` heartbeat has all writes from before this time. Discards older reads.
     pub(super) fn complete_until(&mut self, applied: u64) -> Option<Instant> {
         let earlier = self.reads.partition_point(|read| read.heartbeat < applied);
         self.reads.drain(..earlier.checked_sub(1)?);

@@ -30,7 +30,7 @@ impl HeartbeatTable {
         })
     }
 
-    /// Reads the heartbeat of the primary `id` from a server; `None` if there is none.
+    /// Reads the heartbeat of the primary with this `id` from a server; `None` if there is none.
     pub(super) async fn read(
         &self,
         source: &ConnectionSource,

@@ -20,7 +20,7 @@ use crate::connection::{ConnectionSource, READ_ONLY, is_off};
 /// Fails if the server is read-only or has no GTIDs, or if a query fails or takes more than a minute. The write has been
 /// committed all the same, so read from the primary instead of failing the request.
 ///
-/// The call waits for a pool like the service's own queries. On a pool of sqlx, a dead server therefore looks like a
+/// The call waits for a pool like the service's own queries. On an sqlx pool, a dead server therefore looks like a
 /// full pool, and the call fails only after the pool's `acquire_timeout`.
 ///
 /// # Cancel safety

@@ -64,7 +64,7 @@ async fn a_connection_to_a_read_only_server_is_closed() {
     end(server);
 }
 
-/// The readers of Aurora have `innodb_read_only`, but not `read_only`.
+/// Aurora's readers have `innodb_read_only`, but not `read_only`.
 #[tokio::test]
 async fn innodb_read_only_counts_as_read_only() {
     let reader = start_with(3, &["--innodb-read-only"]);

@@ -1,4 +1,4 @@
-//! Tests against real servers of MariaDB. `cargo xtask servers` runs them on MySQL, except those named `on_mariadb_*`.
+//! Tests against real MariaDB servers. `cargo xtask servers` runs them on MySQL, except those named `on_mariadb_*`.
 #![allow(
     clippy::panic,
     clippy::unwrap_used,

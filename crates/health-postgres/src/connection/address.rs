@@ -35,7 +35,7 @@ const IGNORED: [&str; 17] = [
     "workaround",
 ];
 
-/// The environment variables of libpq that concern the server, the login or security, and their parameters.
+/// The libpq environment variables that concern the server, the login or security, and their parameters.
 const VARIABLES: [(&str, &str); 16] = [
     ("PGCHANNELBINDING", "channel_binding"),
     ("PGDATABASE", "dbname"),
@@ -135,7 +135,7 @@ pub(super) fn parse(
     // A later value replaces an earlier one. The client would add a second host or port instead.
     let mut for_client = BTreeMap::from([("port".to_owned(), "5432".to_owned())]);
     for (name, value) in defaults.chain(parameters) {
-        // The names with a hyphen are those of sqlx.
+        // The names with a hyphen are sqlx's.
         match (name.as_str(), value.as_str()) {
             ("sslmode" | "ssl-mode", _) => mode = Some(value.to_lowercase()),
             ("sslrootcert" | "ssl-root-cert" | "ssl-ca", _) => root = Some(value),
@@ -239,7 +239,7 @@ fn parse_mode(mode: Option<&str>, has_system_roots: bool) -> Result<Mode, Invali
         (Some("disable"), _) => Mode::Disable,
         (Some("allow"), _) => Mode::Allow,
         (Some("prefer") | None, _) => Mode::Prefer,
-        // The second name is that of node-postgres.
+        // The second name comes from node-postgres.
         (Some("require" | "no-verify"), _) => Mode::Require,
         (Some("verify-ca"), _) => Mode::VerifyCa,
         (Some(_), _) => {
@@ -291,7 +291,7 @@ fn percent_decode(encoded: &str) -> Option<String> {
     Some(decoded.into_owned())
 }
 
-/// Splits `text` at the first `separator` from the byte `start` on. Without one, the second part is empty.
+/// Splits `text` at the first `separator` from byte `start` on. Without one, the second part is empty.
 fn split_after(text: &str, start: usize, separator: char) -> Option<(&str, &str)> {
     match text.get(start..)?.split_once(separator) {
         Some((before, after)) => Some((text.get(..start + before.len())?, after)),

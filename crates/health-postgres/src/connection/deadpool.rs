@@ -1,4 +1,4 @@
-//! Queries through a pool of `deadpool-postgres`.
+//! Queries through a `deadpool-postgres` pool.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

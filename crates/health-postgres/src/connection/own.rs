@@ -66,8 +66,8 @@ impl ConnectionSource {
     /// unknown or demands unsupported security, such as `sslcrl` or `gssencmode=require`. Parameters that hosting
     /// providers add for other clients, such as `pgbouncer`, are ignored.
     ///
-    /// Every mode but `disable` fails without a crypto provider: one that the process has installed, or that of the
-    /// feature `ring` or `aws-lc-rs`.
+    /// Every mode but `disable` fails without a crypto provider: one that the process has installed, or the one
+    /// selected by the `ring` or `aws-lc-rs` feature.
     pub fn connect(address: &str) -> Result<Self, InvalidSettings> {
         let connector = Arc::new(HostConnector::parse(address)?);
         Ok(Self(Box::new(DedicatedConnection::new(connector))))

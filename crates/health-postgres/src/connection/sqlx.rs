@@ -1,4 +1,4 @@
-//! Queries through a pool of `sqlx`. Compiled once for each version.
+//! Queries through an sqlx pool. Compiled once for each version.
 
 use std::sync::Arc;
 use std::time::Instant;

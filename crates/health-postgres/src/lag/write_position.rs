@@ -29,7 +29,7 @@ const SQL: &str = concat!(
 /// Fails if the server is a standby, or if the query fails or takes more than a minute. The write has been committed
 /// all the same, so read from the primary instead of failing the request.
 ///
-/// The call waits for a pool like the service's own queries. On a pool of sqlx, a dead server therefore looks like a
+/// The call waits for a pool like the service's own queries. On an sqlx pool, a dead server therefore looks like a
 /// full pool, and the call fails only after the pool's `acquire_timeout`.
 ///
 /// # Cancel safety

@@ -1,4 +1,4 @@
-//! The login outside of a pool of sqlx: what it decides, and when there is none.
+//! The login outside of an sqlx pool: what it decides, and when there is none.
 
 use std::time::Duration;
 

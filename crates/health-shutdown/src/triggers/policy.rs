@@ -27,7 +27,7 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 /// watch the runtime.
 ///
 /// Use [`only`](Self::only) to name the faults that a restart repairs. **If the policy covers a database that all
-/// replicas share, its outage restarts all of them**, unless they form a cluster of `health-cluster`, whose restart
+/// replicas share, its outage restarts all of them**, unless they form a cluster with `health-cluster`, whose restart
 /// guard limits how many restart at a time.
 ///
 /// # Examples

@@ -68,7 +68,7 @@ pub(crate) fn running() -> (Health, ShutdownBuilder) {
     (health, shutdown)
 }
 
-/// The value of the metric `health_shutdown_NAME_total`.
+/// The value of the `health_shutdown_NAME_total` metric.
 pub(crate) fn counter(health: &Health, name: &str) -> u64 {
     let name = format!("health_shutdown_{name}_total");
     let metrics = extension_metrics(health);

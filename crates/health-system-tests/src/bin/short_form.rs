@@ -1,4 +1,4 @@
-//! A service without shutdown steps. With the argument `panic`, one of its threads panics.
+//! A service without shutdown steps. With the `panic` argument, one of its threads panics.
 #![expect(clippy::disallowed_methods, clippy::panic, reason = "injects a panic")]
 
 use std::process::ExitCode;

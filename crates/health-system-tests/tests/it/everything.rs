@@ -1,4 +1,4 @@
-//! The example `everything`, through a database outage and a SIGTERM.
+//! The `everything` example, through a database outage and a SIGTERM.
 
 use std::net::TcpStream;
 use std::process::Command;

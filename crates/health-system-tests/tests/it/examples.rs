@@ -1,4 +1,4 @@
-//! The examples that need no arguments, and the fixture `short_form`.
+//! The examples that need no arguments, and the `short_form` fixture.
 
 use std::fs::File;
 use std::process::{Child, Command};

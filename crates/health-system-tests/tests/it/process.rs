@@ -130,7 +130,7 @@ impl Drop for Node {
     }
 }
 
-/// Sends a signal by its name, with the builtin `kill` of the shell.
+/// Sends a signal by its name, with the shell's `kill` builtin.
 pub(crate) fn signal(child: &Child, name: &str) {
     let kill = format!("kill -{name} {}", child.id());
     let status = Command::new("sh").args(["-c", &kill]).status().unwrap();

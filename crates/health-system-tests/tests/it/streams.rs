@@ -1,4 +1,4 @@
-//! The example `streams` ends each kind of stream cleanly after a SIGTERM.
+//! The `streams` example ends each kind of stream cleanly after a SIGTERM.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

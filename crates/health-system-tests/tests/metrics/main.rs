@@ -37,7 +37,7 @@ fn series(kind: &str, name: &str, mut labels: Vec<String>) -> String {
     format!("{kind} {name}{{{}}}", labels.join(","))
 }
 
-/// Parses Prometheus' text format. Each series must have the labels `common`, which are removed.
+/// Parses Prometheus' text format. Each series must have the `common` labels, which are removed.
 fn parse(text: &str, common: &[&str]) -> Samples {
     let (mut samples, mut kind) = (Samples::new(), "");
     for line in text.lines() {

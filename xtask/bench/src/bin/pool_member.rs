@@ -1,6 +1,6 @@
 //! A member whose store is built from the application's pool, and whose leader job saturates that pool.
 //!
-//! The arguments are the member's name and the URL of PostgreSQL.
+//! The arguments are the member's name and the PostgreSQL URL.
 #![expect(clippy::print_stdout, reason = "prints its address")]
 
 use std::time::Duration;

@@ -67,7 +67,7 @@ async fn a_refusal_by_http_shows_its_status() {
     let authority = Authority::new();
     let tls = Tls::with_roots_pem(&authority.root).unwrap();
     let known = with(&tls, &authority.issue("client", 60));
-    // The configuration of nginx reads the root from the same file as the certificate, where it is
+    // The nginx configuration reads the root from the same file as the certificate, where it is
     // the last one.
     let mut identity = authority.issue("localhost", 60);
     identity.certificate += &authority.root;

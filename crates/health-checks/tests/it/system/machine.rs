@@ -16,7 +16,7 @@ async fn the_status_of_the_memory_follows_its_limits() {
     }
 }
 
-/// Reads the number in the column `index` of `/proc/loadavg`.
+/// Reads the number in column `index` of `/proc/loadavg`.
 fn kernel_load(index: usize) -> f64 {
     let text = std::fs::read_to_string("/proc/loadavg").unwrap();
     text.split(' ').nth(index).unwrap().parse().unwrap()

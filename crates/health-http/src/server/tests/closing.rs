@@ -29,7 +29,7 @@ fn a_request_in_flight_finishes_and_its_response_says_close() {
 
 #[test]
 fn queued_connections_are_served() {
-    // More than may be open at once, and fewer than the listen backlog of macOS, which is 128.
+    // More than may be open at once, and fewer than macOS's listen backlog, which is 128.
     const QUEUED: usize = 100;
     let _files = open_files::reserve(2 * QUEUED);
     let limits = Limits {

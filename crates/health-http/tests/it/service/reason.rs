@@ -1,4 +1,4 @@
-//! If a probe fails for another reason than a check, the text of Kubernetes has a line for the
+//! If a probe fails for another reason than a check, the Kubernetes text format has a line for the
 //! reason.
 
 use std::time::Duration;

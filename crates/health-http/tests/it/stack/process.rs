@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-/// The command that runs the ignored test `name` of this binary, and nothing else.
+/// The command that runs the ignored test called `name` in this binary, and nothing else.
 pub(crate) fn command(name: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command

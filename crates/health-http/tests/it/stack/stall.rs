@@ -173,7 +173,7 @@ fn assert_reports_the_stall(address: SocketAddr) {
     assert!(message.contains(cause), "{message}");
 }
 
-/// The text of Kubernetes names the stall, and clients cannot exclude it.
+/// The Kubernetes text format names the stall, and clients cannot exclude it.
 fn assert_names_the_stall(address: SocketAddr, probe: &str) {
     for (query, warning) in [
         ("verbose", ""),

@@ -122,7 +122,7 @@ fn start_api_server(etcd_port: u16) -> Server {
 pub(super) struct Namespace {
     pub(super) server: Arc<ApiServer>,
     pub(super) admin: Client,
-    /// That of the service account `node`.
+    /// That of the `node` service account.
     pub(super) kubeconfig: Kubeconfig,
 }
 

@@ -36,10 +36,10 @@ pub(crate) struct Flags {
     /// How long initialisation takes
     #[arg(long, value_name = "TIME", default_value = "0", value_parser = duration)]
     pub(crate) slow_start: Duration,
-    /// When the critical check `ledger` begins to fail
+    /// When the critical `ledger` check begins to fail
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) fail_critical_after: Option<Duration>,
-    /// When the check `loop` begins to fail, on which liveness and systemd's watchdog depend
+    /// When the `loop` check begins to fail, on which liveness and systemd's watchdog depend
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) fail_live_after: Option<Duration>,
     /// When a task of the service panics, which begins a shutdown

@@ -37,7 +37,7 @@ impl Replica {
         state["leader"] == self.name
     }
 
-    /// Whether the check `cluster` is degraded by `problem`, and says when the next attempt is due.
+    /// Whether the `cluster` check is degraded by `problem`, and says when the next attempt is due.
     fn reports(&self, problem: &str) -> bool {
         let check = self.get(CHECK);
         ["degraded", problem, ", and the next attempt is due at "]

@@ -1,4 +1,4 @@
-//! The jobs of the cluster guide and of the example `leader`, with real processes and stores.
+//! The jobs of the cluster guide and of the `leader` example, with real processes and stores.
 
 use std::process::Command;
 
@@ -23,7 +23,7 @@ fn sql(start: &str, end: &str) -> &'static str {
     rest.split_once(end).unwrap().0
 }
 
-/// The guide's statement that deletes the record of the job `cleanup`.
+/// The guide's statement that deletes the record of the `cleanup` job.
 pub(super) fn delete_record() -> &'static str {
     sql("DELETE FROM health_cluster", "```")
 }

@@ -16,7 +16,7 @@ use crate::process::{binary, exchange};
 
 /// The address of the test on the bridge.
 const GATEWAY: &str = "10.0.0.254";
-/// Connects the namespaces `pod1` to `pod4` by a bridge. The mount hides their names from the host.
+/// Connects the `pod1` to `pod4` namespaces by a bridge. The mount hides their names from the host.
 const NETWORK: &str = "
     mount -n -t tmpfs tmpfs /run
     ip link set lo up
@@ -58,7 +58,7 @@ pub(super) struct Pod {
 }
 
 impl Pod {
-    /// Starts a replica in the namespace `number`. `url` names a database on the test's loopback interface.
+    /// Starts a replica in the namespace with this `number`. `url` names a database on the test's loopback interface.
     pub(super) async fn start(number: u8, url: &str) -> Self {
         let mut url = url::Url::parse(url).unwrap();
         let database = url.port().unwrap();

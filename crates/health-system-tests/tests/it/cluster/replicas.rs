@@ -20,7 +20,7 @@ pub(crate) struct Replicas(pub(crate) Vec<Replica>);
 pub(crate) struct Replica {
     id: &'static str,
     pub(crate) process: Server,
-    /// While it exists, the critical check `db` passes, which has a budget.
+    /// While it exists, the critical `db` check passes, which has a budget.
     pub(crate) database: NamedTempFile,
 }
 

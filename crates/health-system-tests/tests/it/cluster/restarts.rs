@@ -64,7 +64,7 @@ struct Replica {
     main: JoinSet<()>,
 }
 
-/// Replicas with the critical check `db`, and a supervisor that restarts them.
+/// Replicas with a critical `db` check, and a supervisor that restarts them.
 #[derive(Default)]
 struct Service {
     store: Arc<FaultyStore>,

@@ -1,4 +1,4 @@
-//! Shutdowns of the fixture `graceful`, whose flags inject faults.
+//! Shutdowns of the `graceful` fixture, whose flags inject faults.
 
 mod ends;
 mod load;

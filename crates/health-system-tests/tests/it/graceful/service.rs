@@ -1,4 +1,4 @@
-//! Runs the fixture `graceful` on free ports. Dropping it kills the process.
+//! Runs the `graceful` fixture on free ports. Dropping it kills the process.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};

@@ -1,4 +1,4 @@
-//! The example `node`.
+//! The `node` example.
 
 mod closing;
 mod end;

@@ -104,7 +104,7 @@ impl Drop for Members {
     }
 }
 
-/// A shell that stops at the first failure, and finds the program `health`. `cargo test --workspace` builds it.
+/// A shell that stops at the first failure, and finds the `health` program. `cargo test --workspace` builds it.
 fn shell(directory: &Directory, script: &str) -> Command {
     let node = binary("cluster_node");
     let programs = node.ancestors().nth(2).unwrap().display();

@@ -1,4 +1,4 @@
-//! The dashboard: its queries run in a Prometheus that scrapes a node, and its fields match the types of Grafana.
+//! The dashboard: its queries run in a Prometheus that scrapes a node, and its fields match Grafana's types.
 
 use serde_json::Value;
 
@@ -8,7 +8,7 @@ use super::program::{free_address, run, tool};
 use super::prometheus::Prometheus;
 use crate::process::{Directory, Node};
 
-/// Replaces the variables of Grafana.
+/// Replaces Grafana's variables.
 pub(super) fn filled(expression: &str) -> String {
     expression
         .replace("$job", "health")

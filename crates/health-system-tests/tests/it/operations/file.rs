@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::process::Directory;
 
-/// The folder `docs/operations`.
+/// The `docs/operations` folder.
 pub(super) fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operations")
 }

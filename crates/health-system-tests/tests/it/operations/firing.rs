@@ -211,7 +211,7 @@ fn the_alert_of_a_stopped_replica_fires_and_resolves() {
     let alerts = [
         "HealthLagBreachPredicted",
         "HealthReplicationBroken",
-        // The check `lag`.
+        // The `lag` check.
         "HealthCheckNotHealthy",
     ];
     for alert in alerts {

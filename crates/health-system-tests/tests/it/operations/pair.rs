@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::program::get;
 use crate::process::{Directory, Node};
 
-/// Nodes `a` and `b`. Each has a critical check `db` and a non-critical check `cache` for a file.
+/// Nodes `a` and `b`. Each has a critical `db` check and a non-critical `cache` check for a file.
 pub(super) struct Pair {
     pub(super) directory: Directory,
     pub(super) a: Node,

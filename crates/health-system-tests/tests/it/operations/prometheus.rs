@@ -31,7 +31,7 @@ impl Prometheus {
         Self::start(config(targets, prober), targets.len(), directory)
     }
 
-    /// Starts Prometheus with a configuration that has this many targets in the job `health`.
+    /// Starts Prometheus with a configuration that has this many targets in the `health` job.
     pub(super) fn start(config: File, targets: usize, directory: &Directory) -> Self {
         let mut alerts = File::read("alerts.yml");
         for time in ["30s", "1m", "2m", "5m", "10m"] {
@@ -79,7 +79,7 @@ pub(super) fn config(targets: &[&str], prober: &str) -> File {
         .with("127.0.0.1:9115", prober)
 }
 
-/// The HTTP API of Prometheus.
+/// The Prometheus HTTP API.
 pub(super) struct Answers<'a>(&'a str);
 
 impl Answers<'_> {

@@ -17,7 +17,7 @@ fn promtool_finds_no_fault_with_the_files() {
     }
 }
 
-/// Only the node `a` and its check `db` have a low score that counts.
+/// Only node `a` and its `db` check have a low score that counts.
 const SCORE_TESTS: &str = r#"
 rule_files: [scores.yml]
 tests:

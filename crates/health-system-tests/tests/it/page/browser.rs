@@ -92,7 +92,7 @@ impl Drop for Driver {
     }
 }
 
-/// A command of chromedriver that is not in the `WebDriver` standard.
+/// A chromedriver command that is not in the `WebDriver` standard.
 #[derive(Debug)]
 struct VendorCommand {
     path: &'static str,

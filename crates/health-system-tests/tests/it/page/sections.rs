@@ -162,7 +162,7 @@ fn tables_have_no_empty_columns_and_readable_times() {
     });
 }
 
-/// Both sources of PostgreSQL watch a standby whose replay is paused, which fills every column.
+/// Both PostgreSQL sources watch a standby whose replay is paused, which fills every column.
 #[test]
 fn nothing_in_the_lag_table_is_cut_off() {
     browse(async |browser| {

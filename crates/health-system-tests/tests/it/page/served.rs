@@ -1,4 +1,4 @@
-//! A server in the process of the test, for settings that the example `node` has no flag for.
+//! A server in the process of the test, for settings that the `node` example has no flag for.
 
 use health_core::Health;
 use health_http::server::ServerHandle;

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::browser::browse;
 use crate::process::{Directory, Node};
 
-/// The title of the group that contains the check `db`.
+/// The title of the group that contains the `db` check.
 const GROUP: &str = "[...document.querySelectorAll('.check')].find((it) => it.querySelector('.name')\
                      .firstChild.data === 'db')?.closest('.group').querySelector('h3').innerText";
 
