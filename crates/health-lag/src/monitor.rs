@@ -131,6 +131,9 @@ impl LagMonitor {
     }
 
     /// Returns all registered followers, sorted by name.
+    ///
+    /// A source's followers are missing until its first poll, so a loop over this list does not prove that they have
+    /// caught up. Wait for each [follower](Self::follower) by name instead, and treat a missing one as behind.
     pub fn followers(&self) -> Vec<Follower> {
         let registry = lock(&self.shared.registry);
         let entries = registry.followers.values().cloned();
@@ -138,6 +141,9 @@ impl LagMonitor {
     }
 
     /// Returns the current status of each follower, sorted by name. Use it to build a custom report.
+    ///
+    /// A source's followers are missing until its first poll, so a loop over this list does not prove that they have
+    /// caught up. Wait for each [follower](Self::follower) by name instead, and treat a missing one as behind.
     pub fn statuses(&self) -> Vec<FollowerStatus> {
         self.statuses_at(self.now())
     }

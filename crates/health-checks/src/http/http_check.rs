@@ -57,9 +57,9 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// use health_checks::http::HttpCheck;
 /// use health_core::CheckExt;
 ///
-/// let registration = HttpCheck::new("https://api.example.com/health")
+/// let registration = HttpCheck::new("https://api.example.com/ping")
 ///     .expect_status(200)
-///     .body_contains("\"status\":\"ok\"")
+///     .body_contains("pong")
 ///     .named("api");
 /// ```
 #[must_use = "a check does nothing until it is registered"]
@@ -190,6 +190,9 @@ impl HttpCheck {
 
     /// Requires `text` in the part of the response body that is [read](Self::max_body_bytes). Use it for a server that
     /// responds with 200 even if it is unhealthy. Each call adds a requirement.
+    ///
+    /// The text may occur anywhere, so `"status":"ok"` also matches a healthy part nested in a failed report. For JSON,
+    /// write a [custom check](health_core::check_fn) that parses the body.
     pub fn body_contains(self, text: impl Into<Vec<u8>>) -> Self {
         self.update(|exchange| {
             exchange.expectation.body.push(text.into());
