@@ -1,6 +1,5 @@
 # Alerting rules for nodes that serve health metrics. README.md explains each alert and what to do.
-# They use the `health` and `health-ready` job names from prometheus.yml. If you rename the jobs there, rename them
-# here.
+# They use the `health` and `health-ready` job names from prometheus.yml. If you rename them there, do so here too.
 
 groups:
   - name: health-node
