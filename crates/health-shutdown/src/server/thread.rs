@@ -10,13 +10,16 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+/// The usual stack of a main thread, on which a server runs without this crate. Only the pages in use take memory.
+const STACK_SIZE: usize = 8 << 20;
+
 /// How long the drop of a runtime waits for a server that blocks its thread.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Awaits `server`, which must catch its own panics. The tasks that it spawns run on the current runtime.
 ///
-/// Dropping this future makes the thread drop the server. That never waits, so a server that blocks cannot delay the
-/// later steps.
+/// Dropping this future makes the thread drop the server. The caller does not wait for that, so a server that blocks
+/// cannot delay the later steps.
 pub(super) async fn run<T: Send + 'static>(
     server: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<T> {
@@ -30,7 +33,7 @@ pub(super) async fn run<T: Send + 'static>(
     // A separate task owns the thread, so that only the drop of the runtime waits for a cancelled server.
     match runtime.spawn(thread.output()).await {
         Ok(Some(output)) => Ok(output),
-        // The runtime is shutting down, and is about to drop this future too.
+        // The server cannot panic, so the runtime is shutting down, and is about to drop this future too.
         Ok(None) | Err(_) => pending().await,
     }
 }
@@ -62,6 +65,7 @@ impl<T: Send + 'static> ServerThread<T> {
         };
         let handle = thread::Builder::new()
             .name("server".into())
+            .stack_size(STACK_SIZE)
             .spawn(move || {
                 if let Some(output) = runtime.block_on(serve) {
                     let _ = sender.send(output);
