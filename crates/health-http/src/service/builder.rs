@@ -123,6 +123,7 @@ impl HealthServiceBuilder {
     /// # Panics
     ///
     /// Panics unless `path` consists of ASCII letters, digits and `/-._~`, so that no router takes it for a pattern.
+    /// An empty path panics too; write `/` for the root.
     ///
     /// # Examples
     ///
@@ -137,6 +138,7 @@ impl HealthServiceBuilder {
     /// ```
     #[track_caller]
     pub fn probe_at(mut self, path: &str, probe: Probe) -> Self {
+        assert!(!path.is_empty(), "cannot serve a probe at an empty path");
         let is_literal = |c: char| c.is_ascii_alphanumeric() || "/-._~".contains(c);
         assert!(
             path.chars().all(is_literal),

@@ -129,7 +129,9 @@ async fn a_health_server_and_respond_serve_it_under_the_label_of_the_probe() {
 
 #[test]
 fn a_path_that_is_not_literal_panics() {
-    for path in ["/{page}", "/:page", "/*", "/ping?a", "/a b", "/%70", "/é"] {
+    for path in [
+        "", "/{page}", "/:page", "/*", "/ping?a", "/a b", "/%70", "/é",
+    ] {
         let add = || endpoints(&Health::new()).probe_at(path, Probe::Ready);
         let message = panic_text(&*catch_unwind(add).unwrap_err());
         assert!(message.contains(path), "{message}");
