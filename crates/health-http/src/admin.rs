@@ -86,7 +86,7 @@ pub struct AdminServer {
 }
 
 impl AdminServer {
-    /// Creates a server that accepts the operators listed in the `operators` file.
+    /// Creates a server that accepts the operators listed in the file at `operators`.
     ///
     /// Each line of the file is `NAME ROLE TOKEN`, and `#` starts a comment. The role is `viewer`, `operator` or
     /// `admin`. A token must have at least 16 bytes.

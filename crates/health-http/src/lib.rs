@@ -78,7 +78,7 @@
 //! |---|---|---|
 //! | `actix` | the `actix` module, with a middleware for actix-web | `actix-web` without its default features |
 //! | `admin` | the experimental `admin` module, with commands for operators; enables `server` | `hex`, `ring`, `tokio-rustls` |
-//! | `ring`, `aws-lc-rs` | a crypto provider for the TLS of `admin` | that `rustls` provider |
+//! | `ring`, `aws-lc-rs` | a crypto provider for the `admin` feature's TLS | that `rustls` provider |
 //! | `axum` | the [`axum`](mod@axum) module, with `with_health` | `axum` without its default features |
 //! | `metrics` | `metrics::publish`, for the `metrics` 0.25 facade | `async-trait`, `metrics` |
 //! | `metrics024` | the same for `metrics` 0.24 | `async-trait`, `metrics` |

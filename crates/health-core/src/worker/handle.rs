@@ -344,8 +344,8 @@ impl Worker {
     ///
     /// **Do not pass a call that takes a job from a server**, such as `BLPOP` or `UPDATE … RETURNING`. The server still
     /// runs the abandoned call, and the job that it takes is lost. Instead, call
-    /// [`stop_at_signal`](Self::stop_at_signal), and loop until [`is_stopping`](Self::is_stopping) with an
-    /// [`attempt`](Self::attempt) at a fetch that waits 1 s. The fetch needs a connection that is not shared, and whose
+    /// [`stop_at_signal`](Self::stop_at_signal), and loop until [`is_stopping`](Self::is_stopping) over a fetch that waits
+    /// 1 s in [`attempt_value`](Self::attempt_value). The fetch needs a connection that is not shared, and whose
     /// response timeout exceeds that wait. The `redis` crate gives up after 500 ms by default.
     ///
     /// **Any client that acknowledges a job before returning it loses jobs here too**, such as rumqttc in its `poll`.

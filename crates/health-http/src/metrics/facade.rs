@@ -1,4 +1,4 @@
-//! Publishes the metrics through the facade of the `metrics` crate.
+//! Publishes the metrics through the `metrics` facade.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
