@@ -13,6 +13,7 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 use xshell::{Shell, cmd};
 
+use crate::guides::Projects;
 use crate::workspace::{self, Package};
 use crate::{clock, debian, tools};
 use toolchain::Toolchain;
@@ -21,6 +22,15 @@ use toolchain::Toolchain;
 const TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-msvc"];
 /// A version of Rust that builds the tests, and for which conda-forge has these targets.
 const RUST_FOR_TARGETS: &str = "1.96";
+/// The recipes that CI does not build, because they need dependencies that the workspace lacks.
+const RECIPES: [&str; 6] = [
+    "docs/recipes/kafka.md",
+    "docs/recipes/kube.md",
+    "docs/recipes/mongodb.md",
+    "docs/recipes/mqtt.md",
+    "docs/recipes/rabbitmq.md",
+    "docs/recipes/s3.md",
+];
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -42,6 +52,8 @@ enum Step {
     Targets,
     /// The guide's program for Rocket loses no request when it gets SIGTERM under load
     Rocket,
+    /// The recipes that CI does not build compile as new projects
+    Recipes,
 }
 
 /// Runs the steps, and stops at the first failure.
@@ -66,6 +78,7 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
             Step::Features => check_features(sh),
             Step::Targets => check_targets(sh, home, &crates),
             Step::Rocket => rocket::run(sh),
+            Step::Recipes => Projects::new(sh)?.build(sh, &RECIPES).map(drop),
         }?;
         println!("-- {name}: ok after {}", clock::display(start.elapsed()));
     }
@@ -135,14 +148,14 @@ fn package_flags(crates: &[Package]) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 mod tests {
-    use super::Step::{Features, Newest, Oldest, Package, Rocket, Targets};
+    use super::Step::{Features, Newest, Oldest, Package, Recipes, Rocket, Targets};
     use super::select;
 
     #[test]
     fn no_step_checks_stale_packages() {
         assert_eq!(
             select(&[]),
-            [Package, Oldest, Newest, Features, Targets, Rocket]
+            [Package, Oldest, Newest, Features, Targets, Rocket, Recipes]
         );
         assert_eq!(select(&[Targets, Oldest]), [Package, Oldest, Targets]);
         assert_eq!(select(&[Targets, Features]), [Features, Targets]);
