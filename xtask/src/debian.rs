@@ -43,6 +43,14 @@ pub(crate) const BUILD: &[&Need] = &[
     &need("libpq-dev", "ls /usr/include/postgresql/libpq-fe.h"),
 ];
 
+/// For the recipes: the Kafka client builds librdkafka, and the MongoDB and S3 clients link OpenSSL.
+pub(crate) const RECIPES: &[&Need] = &[
+    &CPP,
+    &need("make", "make --version"),
+    &need("pkg-config", "pkg-config --version"),
+    &need("libssl-dev", "ls /usr/include/openssl/ssl.h"),
+];
+
 /// The PostgreSQL server.
 pub(crate) const POSTGRES: Need = need("postgresql", "ls /usr/lib/postgresql/*/bin/postgres");
 

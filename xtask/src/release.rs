@@ -78,7 +78,7 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
             Step::Features => check_features(sh),
             Step::Targets => check_targets(sh, home, &crates),
             Step::Rocket => rocket::run(sh),
-            Step::Recipes => Projects::new(sh)?.build(sh, &RECIPES).map(drop),
+            Step::Recipes => build_recipes(sh),
         }?;
         println!("-- {name}: ok after {}", clock::display(start.elapsed()));
     }
@@ -140,6 +140,11 @@ fn check_targets(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
         .args(package_flags(crates))
         .run()?;
     Ok(())
+}
+
+fn build_recipes(sh: &Shell) -> Result<()> {
+    debian::ensure(sh, debian::RECIPES)?;
+    Projects::new(sh)?.build(sh, &RECIPES).map(drop)
 }
 
 fn package_flags(crates: &[Package]) -> impl Iterator<Item = &str> {
