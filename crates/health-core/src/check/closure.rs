@@ -26,8 +26,9 @@ where
 /// `?` works with any error. To return the `Result` of another function, write `Ok(function().await?)`. If the closure
 /// needs a value of the service, such as a connection pool, use [`check_fn_with_state`].
 ///
-/// The closure runs on the service's runtime, so it must not block. For code that blocks, such as `std::fs`, use
-/// [`blocking_fn`](crate::blocking_fn).
+/// The closure runs on the service's runtime, so it must not block. For code that blocks, use
+/// [`blocking_fn`](crate::blocking_fn). Use it for files too: on a hung mount, each abandoned `tokio::fs` call keeps a
+/// thread of the service's blocking pool.
 ///
 /// # Examples
 ///
@@ -57,7 +58,8 @@ where
 /// Creates a check from an async closure that gets a clone of `state` for each run.
 ///
 /// Use it to check a connection pool, a client, or anything in an `Arc`. The closure returns the same types as that of
-/// [`check_fn`].
+/// [`check_fn`]. If it shares a client with the service, its calls must be safe to drop at the
+/// [timeout](crate::CheckExt::timeout).
 ///
 /// # Examples
 ///
