@@ -52,6 +52,14 @@ pub mod tonic {}
 #[cfg(doctest)]
 pub mod workers {}
 
+#[doc = include_str!("../../../docs/recipes/actix-websockets.md")]
+#[cfg(doctest)]
+pub mod actix_websockets_recipe {}
+
+#[doc = include_str!("../../../docs/recipes/health-handler.md")]
+#[cfg(doctest)]
+pub mod health_handler_recipe {}
+
 #[doc = include_str!("../../../docs/recipes/job-library.md")]
 #[cfg(doctest)]
 pub mod job_library_recipe {}
@@ -67,6 +75,10 @@ pub mod outbox_recipe {}
 #[doc = include_str!("../../../docs/recipes/redis-list.md")]
 #[cfg(doctest)]
 pub mod redis_list_recipe {}
+
+#[doc = include_str!("../../../docs/recipes/saved-state.md")]
+#[cfg(doctest)]
+pub mod saved_state_recipe {}
 
 #[doc = include_str!("../../../docs/recipes/scheduler.md")]
 #[cfg(doctest)]

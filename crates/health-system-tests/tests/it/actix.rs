@@ -1,5 +1,7 @@
 //! The endpoints and the shutdown in a real actix-web server. `graceful::load` sends it a SIGTERM.
 
+mod recipes;
+
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

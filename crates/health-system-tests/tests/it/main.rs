@@ -8,12 +8,15 @@
 )]
 
 mod actix;
+mod checks_guide;
 mod cluster;
 mod databases_guide;
 mod diesel;
 mod everything;
 mod examples;
 mod graceful;
+mod handler_recipe;
+mod lag_guide;
 mod lag_replay;
 mod lag_wait;
 mod node;
@@ -24,6 +27,7 @@ mod process;
 mod rate;
 mod readme;
 mod recovery;
+mod saved_state;
 mod secrets;
 #[allow(
     clippy::duration_suboptimal_units,
