@@ -18,8 +18,8 @@ fn running(arguments: &[&str]) -> Graceful {
 }
 
 #[test]
-fn each_of_four_signals_begins_a_shutdown() {
-    for signal in ["TERM", "INT", "HUP", "QUIT"] {
+fn each_of_three_signals_begins_a_shutdown() {
+    for signal in ["TERM", "INT", "QUIT"] {
         let service = running(&NO_DELAY);
         service.signal(signal);
         let end = service.end();
@@ -47,48 +47,48 @@ fn a_slow_shutdown_after_ctrl_c_says_what_it_waits_for() {
 }
 
 #[test]
-fn sighup_reloads_if_a_flag_says_so() {
-    let mut service = running(&[&NO_DELAY[..], &["--reload-on-hangup"]].concat());
-    for _ in 0..3 {
-        service.signal("HUP");
-        service.until_logged("reloaded on SIGHUP");
-        assert_eq!(service.probe("/ready"), 200);
+fn the_service_handles_sighup_whether_it_installs_its_handler_before_or_after_ours() {
+    for flag in ["--early-reload", "--late-reload"] {
+        let mut service = running(&[&NO_DELAY[..], &[flag]].concat());
+        for _ in 0..3 {
+            service.signal("HUP");
+            service.until_logged("reloaded on SIGHUP");
+            assert_eq!(service.probe("/ready"), 200);
+        }
+        service.signal("TERM");
+        assert_stops_for_sigterm(service);
     }
-    service.signal("TERM");
-    let end = service.end();
-    assert_eq!(
-        (end.code, end.reason().as_str()),
-        (Some(0), "SIGTERM"),
-        "{end:?}"
-    );
 }
 
 #[test]
-fn an_ignored_sighup_stays_ignored_unless_it_reloads() {
+fn sighup_without_a_handler_kills_the_process() {
+    let service = running(&NO_DELAY);
+    service.signal("HUP");
+    let end = service.end();
+    assert_eq!(end.code, None, "{end:?}");
+}
+
+#[test]
+fn an_ignored_sighup_stays_ignored() {
     let service = Graceful::start_under_nohup(&NO_DELAY);
     service.wait_until_ready();
-    // It is sent first, so if it were received, it would be the reason.
+    // It is sent first, so if it were received, it would kill the process.
     service.signals(&["HUP", "TERM"]);
-    let end = service.end();
-    assert_eq!(
-        (end.code, end.reason().as_str()),
-        (Some(0), "SIGTERM"),
-        "{end:?}"
-    );
+    assert_stops_for_sigterm(service);
+}
 
-    let arguments = [&NO_DELAY[..], &["--reload-on-hangup"]].concat();
-    let mut service = Graceful::start_under_nohup(&arguments);
-    service.wait_until_ready();
-    service.signal("HUP");
-    service.until_logged("reloaded on SIGHUP");
+fn assert_stops_for_sigterm(service: Graceful) {
+    let end = service.end();
+    assert_eq!(end.code, Some(0), "{end:?}");
+    assert_eq!(end.reason(), "SIGTERM", "{end:?}");
 }
 
 #[test]
 fn signals_in_quick_succession_count_as_one() {
     for signals in [
-        ["TERM", "HUP", "TERM", "HUP"],
-        ["HUP", "TERM", "TERM", "INT"],
-        ["INT", "TERM", "QUIT", "HUP"],
+        ["TERM", "TERM", "TERM"],
+        ["QUIT", "TERM", "INT"],
+        ["INT", "TERM", "QUIT"],
     ] {
         let service = running(&["--drain-delay", "1s"]);
         service.signals(&signals);
@@ -106,12 +106,12 @@ fn signals_in_quick_succession_count_as_one() {
 }
 
 #[test]
-fn a_late_sigterm_or_sighup_does_not_force_the_end() {
+fn a_late_sigterm_does_not_force_the_end() {
     let mut service = running(&["--drain-delay", "1h", "--deadline", "2h"]);
     service.signal("TERM");
     until("readiness to fail", || service.probe("/ready") == 503);
     std::thread::sleep(Duration::from_secs(1));
-    service.signals(&["TERM", "HUP", "TERM"]);
+    service.signals(&["TERM", "TERM"]);
     // SIGINT does. The exit code is that of the signal.
     service.force("INT");
     let end = service.end();
@@ -120,7 +120,7 @@ fn a_late_sigterm_or_sighup_does_not_force_the_end() {
 
 #[test]
 fn signals_that_the_parent_process_blocked_or_ignored_are_received() {
-    for signal in ["TERM", "INT", "HUP", "QUIT"] {
+    for signal in ["TERM", "INT", "QUIT"] {
         let service = Graceful::start_with_blocked_signals(&NO_DELAY);
         service.wait_until_ready();
         service.signal(signal);
