@@ -94,10 +94,15 @@ pub(crate) fn error(code: StatusCode, message: &str) -> Response<Body> {
     new(code, Format::Native, body)
 }
 
-pub(crate) fn method_not_allowed() -> Response<Body> {
-    let message = "only GET and HEAD are allowed";
-    let response = error(StatusCode::METHOD_NOT_ALLOWED, message);
-    with_header(response, ALLOW, "GET, HEAD")
+pub(crate) fn method_not_allowed(accepts_options: bool) -> Response<Body> {
+    let allowed = if accepts_options {
+        "GET, HEAD, OPTIONS"
+    } else {
+        "GET, HEAD"
+    };
+    let message = format!("the allowed methods are {allowed}");
+    let response = error(StatusCode::METHOD_NOT_ALLOWED, &message);
+    with_header(response, ALLOW, allowed)
 }
 
 pub(crate) fn unauthorized() -> Response<Body> {

@@ -85,6 +85,7 @@ async fn one_call_mounts_the_endpoints_beside_the_routes_of_the_application() {
     for (request, headers, expected) in [
         ("GET /api/readyz", "", r#""ready":true"#),
         ("HEAD /api/readyz", "", "200 OK"),
+        ("OPTIONS /api/readyz", "", r#""ready":true"#),
         ("POST /api/readyz", "", "405 Method"),
         ("GET /api/health/checks", "", "401 Unauthorized"),
         (

@@ -5,7 +5,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, SERVER};
 use axum::http::{HeaderValue, Request, Response};
 use axum::routing::get;
-use health_core::Health;
+use health_core::{Health, Probe};
 use health_http::{HealthService, axum::RouterExt};
 use tower::ServiceExt;
 use tower_http::cors::CorsLayer;
@@ -69,6 +69,16 @@ async fn the_preflight_of_a_handler_at_one_of_our_paths_needs_a_prefix() {
         let app = app.layer(CorsLayer::permissive()).with_health(endpoints);
         assert_eq!(visible_status(&app, "OPTIONS", "/health").await, preflight);
     }
+}
+
+#[tokio::test]
+async fn without_a_cors_layer_options_follows_readiness() {
+    let health = node();
+    let endpoints = HealthService::builder(&health).probe_at("/healthcheck", Probe::Ready);
+    let app = Router::new().with_health(endpoints);
+    assert_eq!(send(&app, "OPTIONS", "/healthcheck").await.status(), 200);
+    health.begin_shutdown();
+    assert_eq!(send(&app, "OPTIONS", "/healthcheck").await.status(), 503);
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use health_core::{Group, Health, ReporterSpec};
 use health_http::{HealthServer, HealthService, HealthServiceBuilder, Token};
-use hyper::{Request, header};
+use hyper::{Method, Request, header};
 use serde_json::json;
 
 use super::{Reply, format_names, send};
@@ -24,7 +24,19 @@ fn service(set_up: impl FnOnce(HealthServiceBuilder) -> HealthServiceBuilder) ->
 }
 
 async fn request(service: &HealthService, path: &str, authorization: &[&str]) -> Reply {
-    let mut request = Request::get(path).header("host", "node");
+    request_with(Method::GET, service, path, authorization).await
+}
+
+async fn request_with(
+    method: Method,
+    service: &HealthService,
+    path: &str,
+    authorization: &[&str],
+) -> Reply {
+    let mut request = Request::builder()
+        .method(method)
+        .uri(path)
+        .header("host", "node");
     for value in authorization {
         request = request.header(header::AUTHORIZATION, *value);
     }
@@ -84,6 +96,69 @@ async fn status_only_shows_only_the_status_in_every_format() {
     let live = request(&service, "/live", &[]).await.json();
     let expected = json!({"live": false, "status": "unhealthy", "message": "unhealthy"});
     assert_eq!(live, expected);
+}
+
+const BEARER: &str = "Bearer secret-of-the-test";
+
+fn service_with_required_token() -> HealthService {
+    service(|service| service.require_token(Token::new("secret-of-the-test").unwrap()))
+}
+
+#[tokio::test]
+async fn options_gets_only_the_status_even_where_get_has_details() {
+    let public = service(HealthServiceBuilder::status_only);
+    let reports = [
+        "/health",
+        "/health/groups/cafe",
+        "/actuator/health",
+        "/actuator/health/cafe",
+        "/actuator/health/readiness",
+    ];
+    let excluding = format_names().map(|name| format!("?format={name}&verbose&exclude=db-main"));
+    let queries: Vec<_> = format_queries().chain(excluding).collect();
+    for service in [service(|service| service), service_with_required_token()] {
+        for path in PROBES.iter().chain(&reports) {
+            for query in &queries {
+                let path = format!("{path}{query}");
+                let reply = request_with(Method::OPTIONS, &service, &path, &[BEARER]).await;
+                assert_eq!(reply.status, 503, "{path}");
+                assert_eq!(
+                    reply.text,
+                    request(&public, &path, &[]).await.text,
+                    "{path}"
+                );
+                assert_shows_no_names(&reply, &path);
+            }
+        }
+        let others = [
+            "/health/ui",
+            "/health/extensions/shutdown",
+            "/actuator/health/db-main",
+            "/actuator/health/nonexistent",
+            "/actuator/health/cafe/db-main",
+        ];
+        for path in DETAILS.iter().chain(&others) {
+            let reply = request_with(Method::OPTIONS, &service, path, &[BEARER]).await;
+            assert_eq!(reply.status, 405, "{path}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn options_needs_a_token_where_get_does() {
+    let service = service_with_required_token();
+    for (path, status) in [
+        ("/readyz", 503),
+        ("/readyz?exclude=db-main", 401),
+        ("/health", 401),
+        ("/health/groups/cafe", 401),
+        // A group looks like a name that does not exist.
+        ("/actuator/health/cafe", 405),
+        ("/actuator/health/nonexistent", 405),
+    ] {
+        let reply = request_with(Method::OPTIONS, &service, path, &[]).await;
+        assert_eq!(reply.status, status, "{path}");
+    }
 }
 
 #[tokio::test]

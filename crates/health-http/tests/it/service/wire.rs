@@ -202,13 +202,7 @@ async fn methods_and_headers() {
             assert_eq!(get.headers[&name], value, "{path} {name}");
         }
     }
-    for method in [
-        Method::POST,
-        Method::PUT,
-        Method::DELETE,
-        Method::OPTIONS,
-        Method::PATCH,
-    ] {
+    for method in [Method::POST, Method::PUT, Method::DELETE, Method::PATCH] {
         let build = |path| {
             Request::builder()
                 .method(&method)
@@ -217,11 +211,18 @@ async fn methods_and_headers() {
                 .body(())
                 .unwrap()
         };
-        let reply = send(&service, build("/ready")).await;
-        assert_eq!(
-            (reply.status, &reply.headers[header::ALLOW]),
-            (405, &"GET, HEAD".parse().unwrap())
-        );
+        for (path, allowed) in [
+            ("/ready", "GET, HEAD, OPTIONS"),
+            ("/health/checks", "GET, HEAD"),
+        ] {
+            let reply = send(&service, build(path)).await;
+            assert_eq!(reply.status, 405);
+            assert_eq!(reply.headers[header::ALLOW], allowed);
+            assert_eq!(
+                reply.json()["error"],
+                format!("the allowed methods are {allowed}")
+            );
+        }
         assert_eq!(send(&service, build("/nowhere")).await.status, 404);
     }
     let hostless = Request::get("/live").body(()).unwrap();

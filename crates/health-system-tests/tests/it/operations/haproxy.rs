@@ -8,7 +8,7 @@ use super::file::File;
 use super::mute::Mute;
 use super::pair::{Pair, answering, host, only, port};
 use super::program::{Program, free_address, get, run};
-use crate::process::Directory;
+use crate::process::{Directory, Node};
 
 /// A running HAProxy.
 struct Proxy {
@@ -20,8 +20,13 @@ struct Proxy {
 impl Proxy {
     /// Starts HAProxy with the documented file and these servers.
     fn start(directory: &Directory, servers: [&str; 2]) -> Self {
+        Self::start_with(File::read("haproxy.cfg"), directory, servers)
+    }
+
+    /// The same with a changed file.
+    fn start_with(file: File, directory: &Directory, servers: [&str; 2]) -> Self {
         let (front, socket) = (free_address(), directory.path("admin.sock"));
-        let file = File::read("haproxy.cfg")
+        let file = file
             .with("127.0.0.1:8000", &front)
             .with("127.0.0.1:8080", servers[0])
             .with("127.0.0.1:8081", servers[1])
@@ -95,6 +100,27 @@ fn haproxy_removes_an_unready_node_until_it_recovers() {
     pair.directory.write("db-a");
     haproxy.wait("node-1", "UP", "200");
     assert_eq!(answering(&haproxy.front), only(&["a", "b"]));
+}
+
+#[test]
+fn the_default_method_of_haproxy_sees_a_node_up_and_then_draining() {
+    let flags = [
+        "--listen",
+        "127.0.0.1:0",
+        "--drain-delay",
+        "1h",
+        "--deadline",
+        "2h",
+    ];
+    let node = Node::start_as(&[&flags[..], &["--without-own-checks"]].concat());
+    let file = File::read("haproxy.cfg")
+        .with("option httpchk", "option httpchk /readyz")
+        .with("http-check send", "# http-check send");
+    let directory = Directory::new("haproxy-options");
+    let mut haproxy = Proxy::start_with(file, &directory, [host(&node); 2]);
+    haproxy.wait("node-1", "UP", "200");
+    node.signal("TERM");
+    haproxy.wait("node-1", "DOWN", "503");
 }
 
 #[test]
