@@ -83,7 +83,7 @@ async fn a_spawned_attempt_that_outlasts_the_shutdown_is_named_and_not_cancelled
     shutdown.request("a test");
     let report = shutdown.run().await;
     assert_eq!(report.exit_code(), 71, "{report}");
-    let location = "the worker was in an attempt to send";
+    let location = "the worker was in an attempt to send; to give it more time, raise the shutdown's `deadline`";
     assert_eq!(report.steps[0].error.as_deref(), Some(location));
     drop(shutdown);
     sleep(secs(50)).await;

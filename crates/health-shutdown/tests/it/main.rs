@@ -31,6 +31,7 @@ mod loops;
 mod panics;
 mod server_thread;
 mod servers;
+mod spare_time;
 mod startup;
 mod steps;
 mod termination;

@@ -71,10 +71,9 @@ fn a_full_socket_does_not_delay_the_shutdown() {
 fn the_timeout_of_systemd_is_extended_once() {
     let directory = Directory::new("extend-timeout");
     let (socket, path) = listen(&directory);
-    let service = start_notifying(
-        &path,
-        &["--hang", "queue", "--drain-delay", "0", "--deadline", "40s"],
-    );
+    let hang = ["--hang", "queue", "--queue-deadline", "5s"];
+    let times = ["--drain-delay", "0", "--deadline", "40s"];
+    let service = start_notifying(&path, &[hang, times].concat());
     service.signal("TERM");
     let begin = receive_until(&socket, "STOPPING=1");
     // The deadline and a margin of 5 s.
