@@ -44,8 +44,9 @@ async fn a_stopping_server_closes_its_websockets_and_refuses_new_ones() {
         while !head.ends_with(b"\r\n\r\n") {
             head.push(socket.read_u8().await.unwrap());
         }
-        // A text frame of 3 bytes, with a mask of zeros.
-        socket.write_all(b"\x81\x83\0\0\0\0job").await.unwrap();
+        // A text message in two frames, with masks of zeros.
+        let frames = b"\x01\x82\0\0\0\0jo\x80\x81\0\0\0\0b";
+        socket.write_all(frames).await.unwrap();
         assert_eq!(
             socket.read_u32().await.unwrap().to_be_bytes(),
             *b"\x81\x02ok"
