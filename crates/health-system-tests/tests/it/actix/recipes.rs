@@ -16,6 +16,7 @@ mod handler {
     include!(concat!(env!("OUT_DIR"), "/healthcheck.rs"));
 }
 
+#[expect(clippy::print_stdout, reason = "it stands for storing a message")]
 mod sockets {
     include!(concat!(env!("OUT_DIR"), "/actix_socket.rs"));
 }
