@@ -81,6 +81,13 @@ impl ShutdownProgress {
         Some((step.name.clone(), step.elapsed?))
     }
 
+    /// Whether the step of a server was aborted, which leaves its connections open.
+    pub(crate) fn has_aborted_server(&self) -> bool {
+        let report = lock(&self.report);
+        let mut servers = report.steps.iter().filter(|step| step.is_server());
+        servers.any(|server| server.result == Some(StepResult::Aborted))
+    }
+
     /// Changes the report. The closure also gets the time since the beginning.
     pub(crate) fn update(&self, change: impl FnOnce(&mut ShutdownReport, Duration)) {
         change(&mut lock(&self.report), self.elapsed());

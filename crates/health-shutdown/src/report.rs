@@ -291,6 +291,11 @@ impl StepReport {
         has_failed && failed_task == Some(task.id())
     }
 
+    /// Whether the step stops a server. Workers have a task too, but stop in a later phase.
+    pub(crate) fn is_server(&self) -> bool {
+        self.task.is_some() && self.phase == Phase::DrainInFlight
+    }
+
     fn has_succeeded(&self) -> bool {
         self.result.is_some_and(StepResult::is_success)
     }
