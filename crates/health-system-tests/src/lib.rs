@@ -56,6 +56,10 @@ pub mod workers {}
 #[cfg(doctest)]
 pub mod actix_websockets_recipe {}
 
+#[doc = include_str!("../../../docs/recipes/batches.md")]
+#[cfg(doctest)]
+pub mod batches_recipe {}
+
 #[doc = include_str!("../../../docs/recipes/health-handler.md")]
 #[cfg(doctest)]
 pub mod health_handler_recipe {}

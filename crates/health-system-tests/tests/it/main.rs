@@ -8,6 +8,7 @@
 )]
 
 mod actix;
+mod batches_recipe;
 mod checks_guide;
 mod cluster;
 mod databases_guide;
