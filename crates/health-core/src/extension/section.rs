@@ -6,7 +6,9 @@ use crate::sanitize::redact::{MASK, Redaction};
 use crate::sanitize::{MAX_MESSAGE, sanitize_line};
 
 /// The maximum number of rows of a section.
-pub const MAX_ROWS: usize = 256;
+const MAX_ROWS: usize = 256;
+/// The maximum number of further rows that are counted one by one, because an iterator may be endless.
+const MAX_COUNTED_ROWS: usize = 100_000;
 /// The maximum number of fields of a row.
 const MAX_FIELDS: usize = 16;
 /// The maximum number of points, expected points and limits of a series, each.
@@ -27,24 +29,31 @@ pub struct Section {
 }
 
 impl Section {
-    /// Creates a section with the first 256 of `rows`.
+    /// Creates a section with the first 256 of `rows`, and counts the others as [`dropped`](Self::dropped).
+    ///
+    /// Unless the iterator reports its exact length, that count stops at 100,000.
     pub fn new(title: impl Into<String>, rows: impl IntoIterator<Item = Row>) -> Self {
         let mut rows = rows.into_iter();
+        let kept = rows.by_ref().take(MAX_ROWS).collect();
+        let dropped = match rows.size_hint() {
+            (lower, Some(upper)) if lower == upper => lower,
+            _ => rows.take(MAX_COUNTED_ROWS).count(),
+        };
         Self {
             title: title.into(),
-            rows: rows.by_ref().take(MAX_ROWS).collect(),
-            // Counts only some of the others: the iterator may be endless.
-            dropped: rows.take(MAX_ROWS).count() as u64,
+            rows: kept,
+            dropped: dropped as u64,
         }
     }
 
     /// Removes credentials, and applies the limits.
     pub(crate) fn sanitize(mut self, redaction: &Redaction) -> Self {
         sanitize_text(&mut self.title, redaction, MAX_NAME);
-        self.dropped += cut(&mut self.rows, MAX_ROWS);
+        let mut dropped = cut(&mut self.rows, MAX_ROWS);
         for row in &mut self.rows {
-            self.dropped += sanitize_row(row, redaction);
+            dropped += sanitize_row(row, redaction);
         }
+        self.dropped = self.dropped.saturating_add(dropped);
         self
     }
 }
@@ -138,6 +147,15 @@ mod tests {
         );
         let json = serde_json::to_value(&state.rows).unwrap();
         assert!(json[0]["fields"][0]["value"]["points"][0][1].is_null());
+    }
+
+    #[test]
+    fn all_dropped_rows_are_counted_unless_they_may_be_endless() {
+        let endless = || std::iter::repeat_with(|| Row::new("row"));
+        assert_eq!(sanitized(endless().take(1_000_256)).dropped, 1_000_000);
+        let unknown_length = endless().take(1_000).filter(|_| true);
+        assert_eq!(sanitized(unknown_length).dropped, 744);
+        assert_eq!(sanitized(endless()).dropped, 100_000);
     }
 
     #[test]

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use health_core::CheckStatus;
 use health_core::extension::{Field, Row, Section, Series};
-use health_core::integration::MAX_ROWS;
 
 use crate::monitor::LagMonitor;
 use crate::monitor::status::FollowerStatus;
@@ -27,10 +26,7 @@ pub(crate) fn section(monitor: &LagMonitor, now: Duration) -> Section {
     let followers = statuses
         .iter()
         .map(|status| row(status, &forecasts(monitor, status).unwrap_or_default()));
-    let dropped = (sources.len() + followers.len()).saturating_sub(MAX_ROWS);
-    let mut section = Section::new("Replication lag", sources.chain(followers).take(MAX_ROWS));
-    section.dropped = dropped as u64;
-    section
+    Section::new("Replication lag", sources.chain(followers))
 }
 
 /// The forecasts for the chart, in even steps up to the horizon; `None` if the lag is unknown.
