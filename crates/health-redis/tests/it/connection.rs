@@ -256,7 +256,7 @@ async fn a_leaked_pool_fails_the_key_value_check_and_a_busy_one_does_not() {
 }
 
 #[tokio::test]
-async fn a_connection_that_is_refused_has_a_remedy_and_shows_no_password() {
+async fn a_refused_connection_names_the_cause_and_shows_no_password() {
     let server = start(&["--requirepass", "right"]);
     let at = |user: &str, port: u16| format!("redis://{user}127.0.0.1:{port}");
     let right = RedisCheck::connect(&at(":right@", server.port)).unwrap();

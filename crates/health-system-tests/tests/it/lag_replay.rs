@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::process::{Command, Output, Stdio};
 
 use crate::process::binary;
@@ -308,14 +308,17 @@ fn a_long_trace_is_streamed_and_a_closed_pipe_is_no_error() {
         .unwrap();
     let mut stdin = child.stdin.take().unwrap();
     let mut stdout = child.stdout.take().unwrap();
-    let output = std::thread::scope(|scope| {
+    let written = std::thread::scope(|scope| {
         let text = &text;
-        scope.spawn(move || stdin.write_all(text.as_bytes()));
-        // The first rows arrive before all input is read. Then the reader closes the pipe.
-        stdout.read_exact(&mut [0; 100]).unwrap();
+        let writer = scope.spawn(move || stdin.write_all(text.as_bytes()));
+        // More than the header.
+        stdout.read_exact(&mut [0; 4096]).unwrap();
         drop(stdout);
-        child.wait_with_output().unwrap()
+        writer.join().unwrap()
     });
+    // The program has written rows, and has exited without reading the whole trace.
+    assert_eq!(written.unwrap_err().kind(), ErrorKind::BrokenPipe);
+    let output = child.wait_with_output().unwrap();
     assert!(output.status.success());
     assert_eq!(String::from_utf8_lossy(&output.stderr), "");
 
