@@ -123,7 +123,11 @@ fn check_features(sh: &Shell) -> Result<()> {
         // Its default feature selects the version of `k8s-openapi`, which does not build without one.
         .args(["--exclude", "health-kubernetes", "--", "-Dwarnings"])
         .run()?;
-    Ok(cmd!(sh, "cargo clippy -p health-kubernetes -- -Dwarnings").run()?)
+    cmd!(sh, "{hack} hack clippy --package health-kubernetes")
+        .args(["--each-feature", "--exclude-all-features"])
+        .args(["--features", "latest", "--", "-Dwarnings"])
+        .run()?;
+    Ok(())
 }
 
 fn check_targets(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
