@@ -29,6 +29,7 @@ pub(crate) fn spawn(
     gate.add_task();
     let line = format!("waiting for the startup task `{name}`");
     shutdown.log.write(move || tracing::info!("{line}"));
+    lock(&shutdown.unfinished_startup_tasks).push(name.clone());
     let succeeded = CancellationToken::new();
     let previous = lock(&shutdown.startup).replace(succeeded.clone());
     let work = catch_panic(|| async {
@@ -45,6 +46,11 @@ pub(crate) fn spawn(
             _ = announced.wait_for(|begun| *begun) => None,
             result = work => Some(result),
         };
+        if result.is_some()
+            && let Some(shutdown) = handle.upgrade()
+        {
+            lock(&shutdown.unfinished_startup_tasks).retain(|other| *other != name);
+        }
         match result {
             Some(Ok(Ok(()))) => {
                 // The routes come first, so that a ready node refuses no request.
@@ -59,9 +65,7 @@ pub(crate) fn spawn(
             // An abandoned task has no result, so it has not passed.
             None => {
                 if let Some(shutdown) = handle.upgrade() {
-                    shutdown
-                        .log
-                        .write(move || tracing::warn!("abandoned the startup task `{name}`"));
+                    shutdown.log_abandoned_startup_tasks();
                 }
             }
         }
