@@ -105,8 +105,8 @@ pub(crate) struct State {
     pub(crate) store_failure: Option<StoreFailure>,
     /// Why the store refuses to delete the records of members that are gone, while this member leads.
     pub(crate) delete_refusal: Option<String>,
-    /// The present reason of the `cluster` check, if it changed the status and is therefore in the log.
-    pub(crate) logged_reason: String,
+    /// The faults in the present reason of the `cluster` check, if that changed the status and is therefore in the log.
+    pub(crate) logged_faults: Vec<&'static str>,
     /// Whether the store may hold a reservation for a restart of this member.
     pub(crate) may_be_restarting: bool,
     pub(crate) config: BTreeMap<String, ConfigState>,
@@ -144,7 +144,7 @@ impl State {
             source: None,
             store_failure: None,
             delete_refusal: None,
-            logged_reason: String::new(),
+            logged_faults: Vec::new(),
             may_be_restarting: true,
             config: BTreeMap::new(),
             beat: 0,

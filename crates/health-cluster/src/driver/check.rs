@@ -57,12 +57,13 @@ impl<'a> ClusterCheck<'a> {
             // No leader will come to end the failure. The heartbeats still report a store that is down.
             self.failure = None;
         }
-        let outcome = self.outcome(&state, job_problems, now);
+        let (outcome, faults) = self.outcome(&state, job_problems, now);
         let is_logged = std::mem::replace(&mut self.status, outcome.status()) != outcome.status();
+        let last_message = self.reported.as_ref().map(|(message, _)| message.as_str());
         if is_logged {
-            outcome.message().clone_into(&mut state.logged_reason);
-        } else if state.logged_reason != outcome.message() {
-            state.logged_reason.clear();
+            state.logged_faults = faults;
+        } else if last_message != Some(outcome.message()) {
+            state.logged_faults.clear();
         }
         drop(state);
         let reported = Some((outcome.message().to_owned(), epoch));
@@ -77,18 +78,21 @@ impl<'a> ClusterCheck<'a> {
         }
     }
 
+    /// The result of the check, and the names of the faults that it reports.
     fn outcome(
         &self,
         state: &State,
         job_problems: impl Iterator<Item = String>,
         now: Duration,
-    ) -> Outcome {
+    ) -> (Outcome, Vec<&'static str>) {
         let mut failures = state.store_failure.iter().chain(&self.failure);
         if let Some(failure) = failures.find(|failure| failure.reported_from <= now) {
-            return Outcome::unhealthy(format!("the store is unavailable: {}", failure.message))
-                .with_error(failure.error.clone());
+            let outcome =
+                Outcome::unhealthy(format!("the store is unavailable: {}", failure.message));
+            return (outcome.with_error(failure.error.clone()), Vec::new());
         }
         let faults = state.incidents.faults.iter();
+        let names = faults.clone().map(|fault| fault.check).collect();
         let mut problems: Vec<_> = faults
             .map(|fault| format!("this member {} ({})", fault.message, fault.check))
             .collect();
@@ -96,7 +100,7 @@ impl<'a> ClusterCheck<'a> {
         if now > self.leader_known_at + self.shared.timings.lease * 4 {
             let problem = "there is no leader, although the store is available";
             problems.insert(0, problem.to_owned());
-            return Outcome::unhealthy(problems.join("; "));
+            return (Outcome::unhealthy(problems.join("; ")), names);
         }
         problems.extend(state.stability.problem(now));
         problems.extend(job_problems);
@@ -119,9 +123,9 @@ impl<'a> ClusterCheck<'a> {
             ));
         }
         if problems.is_empty() {
-            Outcome::healthy()
+            (Outcome::healthy(), names)
         } else {
-            Outcome::degraded(problems.join("; "))
+            (Outcome::degraded(problems.join("; ")), names)
         }
     }
 }

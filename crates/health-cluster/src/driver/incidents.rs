@@ -23,7 +23,7 @@ pub(crate) fn observe(shared: &Shared) {
     // The `cluster` check logs a fault that changes its status.
     changes.retain(|change| {
         let (IncidentChange::Begun(Incident { check, .. }) | IncidentChange::Ended(check)) = change;
-        !state.logged_reason.contains(&format!("({check})"))
+        !state.logged_faults.contains(&check.as_str())
     });
     let leader = cluster.leader.zip(cluster.epoch);
     let events = state.events.observe(members, leader);

@@ -173,6 +173,29 @@ async fn a_fault_that_returns_is_logged_while_another_problem_degrades_the_check
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_incident_is_logged_even_if_another_problem_mentions_its_check() {
+    let log = Log::default();
+    let _captured = log.capture();
+    let store = MemoryStore::new();
+    let (first_node, first) = join("a", &store).await;
+    let job = Job::endless("sync", |worker, _| async move {
+        let _ = worker
+            .attempt("write (db)", async { Err("down".into()) })
+            .await;
+        worker.stopped().await;
+    });
+    first.spawn_job(job.timeout(LEASE)).unwrap();
+    sleep(LEASE * 3).await;
+    let (second_node, _second) = join("b", &store).await;
+    for node in [&first_node, &second_node] {
+        let db = health_core::check_fn("db", |_| async { false });
+        node.register(db).unwrap();
+    }
+    sleep(LEASE * 5).await;
+    assert_one_line(&log, "opened an incident", &["db"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_member_that_leaves_takes_its_check_along_without_a_warning() {
     let log = Log::up_to(tracing::Level::WARN);
     let _captured = log.capture();
