@@ -1,4 +1,4 @@
-//! `cargo xtask servers`: runs the tests of the database crates on current servers from conda-forge.
+//! `cargo xtask servers`: runs the tests of the database crates on newer servers from conda-forge.
 
 use std::env::{join_paths, split_paths};
 use std::path::PathBuf;

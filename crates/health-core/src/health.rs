@@ -110,7 +110,7 @@ impl Health {
     }
 
     /// Adds a check. It runs from [`start`](Self::start) on, or at once if the node was started. In both cases a
-    /// critical or startup check keeps the node unready until it has passed once.
+    /// critical or startup check by default keeps the node unready until it has passed once.
     ///
     /// # Errors
     ///
@@ -157,7 +157,7 @@ impl Health {
     }
 
     /// Enables a check. In a running node it counts once its first result arrives or is overdue. A critical or startup
-    /// check that has never passed keeps the node unready until it does.
+    /// check that has never passed by default keeps the node unready until it does.
     ///
     /// A reporter keeps its last report, unless that is healthy and can expire. It has a whole period for its next
     /// heartbeat.
