@@ -23,7 +23,8 @@ const TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-msvc"];
 /// A version of Rust that builds the tests, and for which conda-forge has these targets.
 const RUST_FOR_TARGETS: &str = "1.96";
 /// The recipes that CI does not build, because they need dependencies that the workspace lacks.
-const RECIPES: [&str; 6] = [
+const RECIPES: [&str; 7] = [
+    "docs/recipes/kafka-consumer.md",
     "docs/recipes/kafka.md",
     "docs/recipes/kube.md",
     "docs/recipes/mongodb.md",
