@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use health_core::{CheckStatus, Health};
 use health_http::axum::RouterExt;
 use health_shutdown::{Phase, Shutdown, ShutdownBuilder, Step, StepResult};
-use health_testkit::harness::{WAIT_LIMIT, until_async};
+use health_testkit::harness::{START_LIMIT, WAIT_LIMIT, until_async};
 use health_testkit::log::Log;
 use health_testkit::postgres;
 use health_testkit::server::Server;
@@ -104,12 +104,13 @@ impl Service {
 async fn an_outage_and_invalid_rows_cost_no_valid_event() {
     let log = Log::up_to(tracing::Level::ERROR);
     let _capture = log.capture();
-    let mut service = Service::start(|builder| builder.deadline(WAIT_LIMIT)).await;
+    let mut service = Service::start(|builder| builder.deadline(START_LIMIT)).await;
     service.submit_valid(0..10).await;
     // The later events wait in the queue, and so share a batch.
     service.database.stop(Signal::INT);
     let too_deep = "[".repeat(60_000);
-    let invalid = [r#"{"id":"\u0000"}"#, "\0", "", "{}", &too_deep];
+    let too_long = format!(r#"{{"id":"{too_deep}"}}"#);
+    let invalid = [r#"{"id":"\u0000"}"#, "\0", "", "{}", &too_deep, &too_long];
     for (tens, event) in (1..).zip(invalid) {
         service.submit(event).await;
         service.submit_valid(tens * 10..tens * 10 + 10).await;
@@ -122,10 +123,14 @@ async fn an_outage_and_invalid_rows_cost_no_valid_event() {
     .await;
 
     service.shutdown.request("test");
-    service.database.restart();
-    let report = service.shutdown.run().await;
+    let restart = async {
+        // The worker is asked to stop while it retries.
+        sleep(Duration::from_secs(1)).await;
+        service.database.restart();
+    };
+    let (report, ()) = tokio::join!(service.shutdown.run(), restart);
     assert_eq!(report.exit_code(), 0, "{report}");
-    assert_eq!(service.stored().await, 60);
+    assert_eq!(service.stored().await, 70);
     assert_eq!(log.lines_with("skipped an invalid").len(), invalid.len());
     postgres::end(service.database);
 }
@@ -161,10 +166,12 @@ async fn time_to_flush(shutdown: Shutdown) -> u128 {
     shutdown
         .spawn_worker("writer", WORKER_TIMEOUT, |_| stuck())
         .unwrap();
-    let flush = Step::new("flush", move |_| stuck());
+    let flush = Step::new("flush", |cx| cx.token().clone().cancelled_owned());
     shutdown.add_step(Phase::Flush, flush).unwrap();
     shutdown.request("test");
-    shutdown.run().await.steps[2].elapsed.unwrap().as_millis()
+    let report = shutdown.run().await;
+    assert_eq!(report.exit_code(), 124, "{report}");
+    report.steps[2].elapsed.unwrap().as_millis()
 }
 
 #[tokio::test(start_paused = true)]
@@ -173,9 +180,9 @@ async fn a_limited_drain_leaves_more_time_to_a_flush() {
         .phase_deadline(Phase::DrainInFlight, Duration::from_secs(10))
         .deadline(Duration::from_secs(55));
     for (shutdown, expected) in [
-        (Shutdown::new(&Health::new()), 1_666),
-        (flushing::limit_drain(&Health::new()), 3_333),
-        (longer.install(), 8_000),
+        (Shutdown::new(&Health::new()), 1_500),
+        (flushing::limit_drain(&Health::new()), 3_000),
+        (longer.install(), 7_500),
     ] {
         assert_eq!(time_to_flush(shutdown.unwrap()).await, expected);
     }
