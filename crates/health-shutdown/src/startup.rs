@@ -65,7 +65,7 @@ pub(crate) fn spawn(
             // An abandoned task has no result, so it has not passed.
             None => {
                 if let Some(shutdown) = handle.upgrade() {
-                    shutdown.log_abandoned_startup_tasks();
+                    shutdown.log_abandoned_startup_tasks(|other| other == name);
                 }
             }
         }
