@@ -11,6 +11,7 @@ use health_testkit::log::Log;
 use health_testkit::postgres;
 use health_testkit::server::Server;
 use rustix::process::Signal;
+use sqlx::postgres::PgPoolOptions;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -56,7 +57,9 @@ impl Service {
         let builder = Shutdown::builder(&health).drain_delay(Duration::ZERO);
         let shutdown = configure(builder).print_report(false).install().unwrap();
         let url = postgres::admin_address(database.port);
-        let app = recipe::start_writer(&shutdown, &url).unwrap();
+        let options = PgPoolOptions::new().acquire_timeout(Duration::from_secs(3));
+        let pool = options.connect_lazy(&url).unwrap();
+        let app = recipe::start_writer(&shutdown, pool).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let server = axum::serve(listener, app.with_health(&health));
