@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, yield_now};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::connection::{Connection, Shared, Socket, Timeout};
+use super::connection::{Connection, Shared, Socket};
 use super::limits::{BACKLOG, MAX_HEAD};
 use super::listener::Acceptor;
 use super::transport::Transport;
@@ -38,8 +38,6 @@ pub(crate) struct AcceptLoop<S> {
     shared: Arc<Shared>,
     /// In the order in which they were accepted.
     open: Vec<OpenConnection>,
-    /// When the server began to close.
-    closing: Option<Instant>,
 }
 
 struct OpenConnection {
@@ -67,7 +65,6 @@ where
             transport,
             shared,
             open: Vec::new(),
-            closing: None,
         }
     }
 
@@ -121,9 +118,17 @@ where
         let service = self.service.clone();
         let transport = self.transport.clone();
         let connection = async move {
-            match transport.accept(socket).await {
-                Ok(socket) => connection.serve(socket, http, service).await,
-                Err(error) => tracing::trace!(%error, "TLS handshake failed"),
+            let requests = async {
+                match transport.accept(socket).await {
+                    Ok(socket) => connection.serve(socket, http, service).await,
+                    Err(error) => tracing::trace!(%error, "TLS handshake failed"),
+                }
+            };
+            // Reading comes first, so that the time in a busy runtime's queue is not mistaken for a silent client.
+            tokio::select! {
+                biased;
+                () = requests => {}
+                () = connection.timed_out() => {}
             }
         };
         self.open.push(OpenConnection {
@@ -171,30 +176,18 @@ where
         Some(task)
     }
 
-    /// Closes the connections that exceed a limit for the second time in a row. After a suspension of
-    /// the process all connections may exceed one. What their clients have sent is read before the
-    /// next sweep.
+    /// Tells the connections that exceed a limit for the second time in a row to close. After a suspension of the
+    /// process all connections may exceed one. The runtime notices what their clients have sent before the next sweep.
     fn sweep(&mut self) {
         self.reap();
         let now = clock::now();
-        let shared = &self.shared;
-        let closing = self.closing;
-        self.open.retain_mut(|connection| {
-            let timeout = connection.state.timeout(now, closing);
-            let was_overdue = std::mem::replace(&mut connection.is_overdue, timeout.is_some());
-            let Some(timeout) = timeout.filter(|_| was_overdue) else {
-                return true;
-            };
-            connection.task.abort();
-            shared.count(|counts| match timeout {
-                Timeout::Header => counts.timed_out_header += 1,
-                Timeout::Idle => counts.timed_out_idle += 1,
-                Timeout::Write => counts.timed_out_write += 1,
-                Timeout::Age => counts.timed_out_age += 1,
-                Timeout::Close => {}
-            });
-            false
-        });
+        for connection in &mut self.open {
+            let is_overdue = connection.state.timeout(now).is_some();
+            let was_overdue = std::mem::replace(&mut connection.is_overdue, is_overdue);
+            if was_overdue && is_overdue {
+                connection.state.notify_overdue();
+            }
+        }
     }
 
     /// Serves the queued clients, lets requests in flight finish, and closes what remains.
@@ -204,7 +197,7 @@ where
         if let Err(error) = self.serve_backlog(acceptor).await {
             tracing::warn!(%error, "the health server closed before it could accept all queued connections");
         }
-        self.closing = Some(clock::now());
+        self.shared.start_close_timeout();
         let interval = self.shared.limits.closing_sweep_interval();
         while clock::now().saturating_duration_since(began) < self.shared.limits.close_deadline {
             if timeout(interval, self.all_ended()).await.is_ok() {

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll};
 
 use health_core::integration::lock;
@@ -15,7 +15,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::limits::Limits;
@@ -54,6 +54,8 @@ pub(crate) struct Shared {
     /// The number of open connections. Each holds an [`OpenGuard`].
     open: AtomicUsize,
     is_closing: watch::Sender<bool>,
+    /// When the closing server accepted its last connection.
+    close_timeout_start: OnceLock<Instant>,
 }
 
 impl Shared {
@@ -63,6 +65,7 @@ impl Shared {
             counts: Mutex::default(),
             open: AtomicUsize::new(0),
             is_closing: watch::Sender::new(false),
+            close_timeout_start: OnceLock::new(),
         })
     }
 
@@ -81,6 +84,11 @@ impl Shared {
     /// From now on each response ends its connection.
     pub(crate) fn begin_closing(&self) {
         self.is_closing.send_replace(true);
+    }
+
+    /// From now on the close timeout applies to connections without a request.
+    pub(crate) fn start_close_timeout(&self) {
+        self.close_timeout_start.get_or_init(clock::now);
     }
 }
 
@@ -119,6 +127,7 @@ pub(crate) struct Connection {
     pub(crate) opened: Instant,
     /// The current phase, and when it began.
     phase: Mutex<(ConnectionPhase, Instant)>,
+    overdue: Notify,
 }
 
 impl Connection {
@@ -128,6 +137,7 @@ impl Connection {
             shared: shared.clone(),
             opened: now,
             phase: Mutex::new((ConnectionPhase::New, now)),
+            overdue: Notify::new(),
         })
     }
 
@@ -143,10 +153,33 @@ impl Connection {
         lock(&self.phase).1
     }
 
-    /// The limit that the connection exceeds at `now`. `closing` is when the server began to close.
-    pub(crate) fn timeout(&self, now: Instant, closing: Option<Instant>) -> Option<Timeout> {
+    /// The limit that the connection exceeds at `now`.
+    pub(crate) fn timeout(&self, now: Instant) -> Option<Timeout> {
+        let closing = self.shared.close_timeout_start.get().copied();
         let (phase, since) = *lock(&self.phase);
         timeout(&self.shared.limits, phase, since, self.opened, closing, now)
+    }
+
+    /// Wakes the connection's task, which waits in [`timed_out`](Self::timed_out).
+    pub(crate) fn notify_overdue(&self) {
+        self.overdue.notify_one();
+    }
+
+    /// Completes when the connection still exceeds a limit after a notification, and counts that timeout.
+    pub(crate) async fn timed_out(&self) {
+        let timeout = loop {
+            self.overdue.notified().await;
+            if let Some(timeout) = self.timeout(clock::now()) {
+                break timeout;
+            }
+        };
+        self.shared.count(|counts| match timeout {
+            Timeout::Header => counts.timed_out_header += 1,
+            Timeout::Idle => counts.timed_out_idle += 1,
+            Timeout::Write => counts.timed_out_write += 1,
+            Timeout::Age => counts.timed_out_age += 1,
+            Timeout::Close => {}
+        });
     }
 
     /// Whether the response that is sent at `now` is the last one.
@@ -157,7 +190,7 @@ impl Connection {
 
     /// Serves requests until the connection ends.
     pub(crate) async fn serve<S>(
-        self: Arc<Self>,
+        &self,
         socket: Box<dyn Socket>,
         http: Arc<http1::Builder>,
         service: S,
@@ -165,12 +198,14 @@ impl Connection {
         S: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible>,
     {
         let _open = OpenGuard::new(&self.shared.open);
-        let connection = &*self;
         let tracked = service_fn(|request| {
-            connection.enter(ConnectionPhase::Service);
-            connection.prepare_response(service.call(request))
+            self.enter(ConnectionPhase::Service);
+            self.prepare_response(service.call(request))
         });
-        let io = TokioIo::new(TrackedSocket { socket, connection });
+        let io = TokioIo::new(TrackedSocket {
+            socket,
+            connection: self,
+        });
         if let Err(error) = http.serve_connection(io, tracked).await {
             tracing::trace!(%error, "connection ended");
         }

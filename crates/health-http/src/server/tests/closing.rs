@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::server::{Limits, Server};
 use health_testkit::harness::{alone, until, until_closed};
 use health_testkit::open_files;
+use hyper::service::{Service, service_fn};
 
 use super::client::Client;
 use super::harness::{LONG, TestService, bind, block_on, start};
@@ -59,6 +60,41 @@ fn queued_connections_are_served() {
         client.assert_closed();
     }
     until_closed(address);
+}
+
+#[test]
+fn a_request_that_waits_for_a_busy_runtime_is_not_mistaken_for_silence() {
+    const TIMEOUT: Duration = Duration::from_millis(10);
+    let limits = Limits {
+        header_timeout: TIMEOUT,
+        close_timeout: TIMEOUT,
+        close_deadline: LONG,
+        ..Limits::default()
+    };
+    let slow = service_fn(|request| {
+        std::thread::sleep(TIMEOUT);
+        TestService::new().call(request)
+    });
+    let server = Server::new(bind(), slow, limits);
+    let address = server.local_addr().tcp().unwrap();
+    let mut clients: Vec<_> = (0..20).map(|_| Client::connect(address)).collect();
+    for client in &mut clients {
+        client.request("/");
+    }
+    // With this interval, the server can sweep after each request.
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .event_interval(1)
+        .enable_all()
+        .build()
+        .unwrap();
+    runtime.block_on(async {
+        let (serving, handle) = server.start().unwrap();
+        drop(handle);
+        serving.await;
+    });
+    for client in &mut clients {
+        assert_eq!(client.reply().status, 200);
+    }
 }
 
 #[test]
