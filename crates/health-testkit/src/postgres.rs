@@ -15,6 +15,11 @@ use crate::harness::{START_LIMIT, run_command};
 use crate::server::{PASSWORD, Server};
 use crate::template::DataTemplate;
 
+/// The SCRAM verifier of [`PASSWORD`] (RFC 5803), with one iteration. With the default of 4,096, each login takes a debug
+/// build of sqlx about 0.2 s of CPU time, and on a busy machine many logins at once outlast the timeout of a check.
+const VERIFIER: &str = "SCRAM-SHA-256$1:aGVhbHRo$Nn/NcWE4DD6FioYvThQ/QbACtLCO2O3Ui1/O2Hrc1W4=:\
+                        c21IL23UD7jBPHsXy4VLtQfZKbLkQvUCxouCuzBtm+s=";
+
 static TEMPLATE: DataTemplate = DataTemplate::new();
 
 /// A server with the `service` database, and the `app` user without privileges.
@@ -34,7 +39,7 @@ async fn start_with(identity: Option<Identity>) -> Server {
             chown_to_server_user(directory);
             TEMPLATE.create(directory, || {
                 let password = directory.join("password");
-                std::fs::write(&password, PASSWORD).unwrap();
+                std::fs::write(&password, VERIFIER).unwrap();
                 chown_to_server_user(&password);
                 run_command(
                     program("initdb")
@@ -63,7 +68,7 @@ async fn start_with(identity: Option<Identity>) -> Server {
     });
     let admin = admin(server.port).await;
     for sql in [
-        &format!("CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'") as &str,
+        &format!("CREATE ROLE app LOGIN PASSWORD '{VERIFIER}'") as &str,
         "CREATE DATABASE service OWNER app",
     ] {
         admin.batch_execute(sql).await.unwrap();
