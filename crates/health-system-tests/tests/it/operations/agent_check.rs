@@ -29,7 +29,11 @@ async fn start(name: &'static str, store: MemoryStore, delay_ms: Arc<AtomicU64>)
         .unwrap();
     let agent = cluster.serve_agent("127.0.0.1:0").await.unwrap();
     let handler = move || async move {
-        tokio::time::sleep(Duration::from_millis(delay_ms.load(Ordering::Relaxed))).await;
+        let delay = Duration::from_millis(delay_ms.load(Ordering::Relaxed));
+        // Even a sleep of zero waits for the timer. On a busy machine that would make all members slow.
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
+        }
         name
     };
     let app = Router::new()
