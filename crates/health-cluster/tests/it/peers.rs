@@ -6,7 +6,7 @@ use health_cluster::{Budget, Cluster};
 use health_core::extension::CriticalFailure;
 use health_core::integration::extension_guards;
 use health_core::{Health, Probe, Reporter, ReporterSpec};
-use health_testkit::harness::eventually;
+use health_testkit::harness::{WAIT_LIMIT, eventually, until_async};
 use health_testkit::log::Log;
 use tracing::Level;
 
@@ -46,7 +46,8 @@ impl Replica {
     }
 }
 
-#[tokio::test]
+// In real time, a short stall of the machine lets a query time out, and that peer then counts as restarting.
+#[tokio::test(start_paused = true)]
 async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
     let log = Log::up_to(Level::WARN);
     let _captured = log.capture();
@@ -57,7 +58,12 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
         Replica::join("c", &store).await,
     ];
     let wait = async |what, holds: &dyn Fn() -> bool| {
-        eventually(what, || (!holds()).then(|| log.text())).await;
+        let waited = tokio::time::timeout(WAIT_LIMIT, until_async(what, holds)).await;
+        assert!(
+            waited.is_ok(),
+            "timed out waiting for {what}: {}",
+            log.text()
+        );
     };
     let [a, b, c] = &replicas;
     let know_each_other = || {
