@@ -32,8 +32,8 @@ mod refusal;
 mod rounds;
 mod sections;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use faulty_store::{Fault, FaultyStore};
@@ -73,6 +73,15 @@ where
     W: Future<Output: TaskOutput> + Send + 'static,
 {
     cluster.spawn_job(Job::endless(name, work).timeout(timeout))
+}
+
+/// Returns a function that blocks its thread until the sender is dropped.
+///
+/// Use it in every call of a job, because on a busy machine the first call can be cancelled before it blocks.
+fn blocker() -> (mpsc::Sender<()>, impl Fn() + Clone + Send) {
+    let (release, released) = mpsc::channel();
+    let released = Arc::new(Mutex::new(released));
+    (release, move || _ = released.lock().unwrap().recv())
 }
 
 /// The rows of a table on the page.

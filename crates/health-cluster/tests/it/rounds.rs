@@ -271,14 +271,13 @@ async fn a_round_succeeds_within_one_pause_after_an_outage_that_all_members_shar
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_round_that_blocks_its_thread_is_lost_because_its_member_steps_down() {
     let store = FaultyStore::default();
-    let builder = crate::builder(&node("a")).lease(SECOND);
+    let builder = crate::builder(&node("a"));
     let a = builder.join(store.clone()).await.unwrap();
-    let (_release, blocked) = std::sync::mpsc::channel::<()>();
-    let mut blocked = Some(blocked);
+    let (_release, block) = crate::blocker();
     let job = Job::every("import", PERIOD, move |_| {
-        let blocked = blocked.take();
+        let block = block.clone();
         async move {
-            let _ = tokio::task::block_in_place(|| blocked.map(|receiver| receiver.recv()));
+            tokio::task::block_in_place(block);
         }
     });
     a.spawn_job(job.timeout(SECOND / 10)).unwrap();
