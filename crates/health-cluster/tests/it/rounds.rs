@@ -280,7 +280,7 @@ async fn a_round_that_blocks_its_thread_is_lost_because_its_member_steps_down() 
             tokio::task::block_in_place(block);
         }
     });
-    a.spawn_job(job.timeout(SECOND / 10)).unwrap();
+    a.spawn_job(job.timeout(SECOND)).unwrap();
     let is_lost = async || {
         let record = store.records.get("job/import").await.unwrap();
         record.is_some_and(|record| String::from_utf8_lossy(&record.value).contains("\"lost\""))
