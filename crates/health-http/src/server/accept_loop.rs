@@ -125,6 +125,7 @@ where
                 }
             };
             // Reading comes first, so that the time in a busy runtime's queue is not mistaken for a silent client.
+            // A flooding client cannot starve the second branch, because `Notify` ignores the task's coop budget.
             tokio::select! {
                 biased;
                 () = requests => {}
@@ -176,7 +177,7 @@ where
         Some(task)
     }
 
-    /// Tells the connections that exceed a limit for the second time in a row to close. After a suspension of the
+    /// Notifies the connections that exceed a limit for the second time in a row. After a suspension of the
     /// process all connections may exceed one. The runtime notices what their clients have sent before the next sweep.
     fn sweep(&mut self) {
         self.reap();

@@ -54,7 +54,7 @@ pub(crate) struct Shared {
     /// The number of open connections. Each holds an [`OpenGuard`].
     open: AtomicUsize,
     is_closing: watch::Sender<bool>,
-    /// When the closing server accepted its last connection.
+    /// When the server closed its listener.
     close_timeout_start: OnceLock<Instant>,
 }
 
@@ -120,7 +120,7 @@ pub(crate) enum Timeout {
     Close,
 }
 
-/// The state of a connection: its task writes it, the accept loop reads it.
+/// The state of a connection: its task writes it, and the accept loop reads it to notify an overdue task.
 #[derive(Debug)]
 pub(crate) struct Connection {
     shared: Arc<Shared>,
