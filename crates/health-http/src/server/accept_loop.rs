@@ -1,10 +1,11 @@
 //! Accepts connections, closes those that exceed a limit, and closes the server gracefully.
 
 use std::convert::Infallible;
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::io;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use http::{Request, Response};
@@ -85,8 +86,8 @@ where
                 () = &mut closed => break,
                 _ = sweeps.tick(), if !self.open.is_empty() => self.sweep(),
                 accepted = acceptor.accept() => match accepted {
-                    Ok(socket) => {
-                        self.make_room(1).await;
+                    Ok(mut socket) => {
+                        self.make_room(&mut *socket, 1).await;
                         self.serve(socket);
                     }
                     Err(error) if is_connection_error(&error) => {}
@@ -109,7 +110,7 @@ where
         self.close(acceptor).await;
     }
 
-    #[expect(clippy::disallowed_methods, reason = "`close` ends these tasks")]
+    #[expect(clippy::disallowed_methods, reason = "`evict` or `close` ends them")]
     fn serve(&mut self, socket: Box<dyn Socket>) {
         self.shared.count(|counts| counts.accepted += 1);
         let state = Connection::new(&self.shared);
@@ -118,17 +119,19 @@ where
         let service = self.service.clone();
         let transport = self.transport.clone();
         let connection = async move {
-            let requests = async {
+            let mut requests = pin!(async {
                 match transport.accept(socket).await {
                     Ok(socket) => connection.serve(socket, http, service).await,
                     Err(error) => tracing::trace!(%error, "TLS handshake failed"),
                 }
-            };
-            // Reading comes first, so that the time in a busy runtime's queue is not mistaken for a silent client.
-            // A flooding client cannot starve the second branch, because `Notify` ignores the task's coop budget.
+            });
+            // The connection reads after its eviction and before its timeout, because a request may have waited in a
+            // busy runtime's queue.
+            // A flooding client cannot starve the last branch, because `Notify` ignores the task's coop budget.
             tokio::select! {
                 biased;
-                () = requests => {}
+                () = connection.evicted() => poll_once(requests).await,
+                () = &mut requests => {}
                 () = connection.timed_out() => {}
             }
         };
@@ -139,9 +142,8 @@ where
         });
     }
 
-    /// Evicts a connection if the server is at its limit. Yields 1 to `turns` times first, so that
-    /// a request that has arrived is read before its connection can be evicted.
-    async fn make_room(&mut self, turns: usize) {
+    /// Evicts a connection for `new` if the server is still at its limit after yielding `turns` times.
+    async fn make_room(&mut self, new: &mut dyn Socket, turns: usize) {
         for _ in 0..turns {
             if self.is_full() {
                 yield_now().await;
@@ -151,7 +153,13 @@ where
                 return;
             }
         }
-        self.evict();
+        // Yielding does not poll for I/O while another worker holds the driver. A socket from the backlog cannot
+        // be read before that poll, which also makes `new` writable. Those that tokio accepts may be ready at once.
+        writable(new).await;
+        self.reap();
+        if self.is_full() {
+            self.evict();
+        }
     }
 
     fn is_full(&self) -> bool {
@@ -164,15 +172,15 @@ where
             .retain(|connection| !connection.task.is_finished());
     }
 
-    /// Closes the connection that has been inactive for longest, and returns its task.
+    /// Tells the connection that has been inactive for longest to close, and returns its task.
     fn evict(&mut self) -> Option<JoinHandle<()>> {
         let states = self.open.iter().map(|connection| &connection.state);
         // A connection that opened after `bound` was also active after it, so the search stops there.
         let bound = self.open.first()?.state.last_active();
         let candidates = states.take_while(|state| state.opened <= bound).enumerate();
         let (position, _) = candidates.min_by_key(|(_, state)| state.last_active())?;
-        let task = self.open.remove(position).task;
-        task.abort();
+        let OpenConnection { state, task, .. } = self.open.remove(position);
+        state.evict();
         self.shared.count(|counts| counts.evicted += 1);
         Some(task)
     }
@@ -228,8 +236,8 @@ where
         // Bounded by the size of the backlog, because new clients could keep the loop running.
         for _ in 0..2 * (usize::from(BACKLOG) + 1) {
             match queue.accept() {
-                Ok(Some(socket)) => {
-                    self.make_room(CLOSING_TURNS).await;
+                Ok(Some(mut socket)) => {
+                    self.make_room(&mut *socket, CLOSING_TURNS).await;
                     self.serve(socket);
                 }
                 Ok(None) => return Ok(()),
@@ -239,6 +247,16 @@ where
         }
         Ok(())
     }
+}
+
+/// Waits until `socket` is writable or has failed. It sends nothing.
+async fn writable(socket: &mut dyn Socket) {
+    let _ = poll_fn(|cx| Pin::new(&mut *socket).poll_write(cx, &[])).await;
+}
+
+/// Lets `future` do what it can without waiting.
+async fn poll_once(mut future: Pin<&mut impl Future>) {
+    let _ = poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx))).await;
 }
 
 /// Whether only this one connection failed.

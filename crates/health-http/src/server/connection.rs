@@ -128,6 +128,7 @@ pub(crate) struct Connection {
     /// The current phase, and when it began.
     phase: Mutex<(ConnectionPhase, Instant)>,
     overdue: Notify,
+    evicted: Notify,
 }
 
 impl Connection {
@@ -138,6 +139,7 @@ impl Connection {
             opened: now,
             phase: Mutex::new((ConnectionPhase::New, now)),
             overdue: Notify::new(),
+            evicted: Notify::new(),
         })
     }
 
@@ -163,6 +165,16 @@ impl Connection {
     /// Wakes the connection's task, which waits in [`timed_out`](Self::timed_out).
     pub(crate) fn notify_overdue(&self) {
         self.overdue.notify_one();
+    }
+
+    /// Tells the connection's task to end, so that a new connection can take its place.
+    pub(crate) fn evict(&self) {
+        self.evicted.notify_one();
+    }
+
+    /// Completes after [`evict`](Self::evict).
+    pub(crate) async fn evicted(&self) {
+        self.evicted.notified().await;
     }
 
     /// Completes when the connection still exceeds a limit after a notification, and counts that timeout.

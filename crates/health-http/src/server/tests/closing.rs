@@ -8,7 +8,7 @@ use health_testkit::open_files;
 use hyper::service::{Service, service_fn};
 
 use super::client::Client;
-use super::harness::{LONG, TestService, bind, block_on, start};
+use super::harness::{LONG, TestService, bind, block_on, no_timeouts, start};
 
 #[test]
 fn a_request_in_flight_finishes_and_its_response_says_close() {
@@ -62,17 +62,12 @@ fn queued_connections_are_served() {
     until_closed(address);
 }
 
-#[test]
-fn a_request_that_waits_for_a_busy_runtime_is_not_mistaken_for_silence() {
-    const TIMEOUT: Duration = Duration::from_millis(10);
-    let limits = Limits {
-        header_timeout: TIMEOUT,
-        close_timeout: TIMEOUT,
-        close_deadline: LONG,
-        ..Limits::default()
-    };
+const SERVICE_TIME: Duration = Duration::from_millis(10);
+
+/// Closes a server with queued requests, each of which blocks its thread for [`SERVICE_TIME`].
+fn assert_slow_requests_are_answered(limits: Limits, runtime: &tokio::runtime::Runtime) {
     let slow = service_fn(|request| {
-        std::thread::sleep(TIMEOUT);
+        std::thread::sleep(SERVICE_TIME);
         TestService::new().call(request)
     });
     let server = Server::new(bind(), slow, limits);
@@ -81,12 +76,6 @@ fn a_request_that_waits_for_a_busy_runtime_is_not_mistaken_for_silence() {
     for client in &mut clients {
         client.request("/");
     }
-    // With this interval, the server can sweep after each request.
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .event_interval(1)
-        .enable_all()
-        .build()
-        .unwrap();
     runtime.block_on(async {
         let (serving, handle) = server.start().unwrap();
         drop(handle);
@@ -95,6 +84,39 @@ fn a_request_that_waits_for_a_busy_runtime_is_not_mistaken_for_silence() {
     for client in &mut clients {
         assert_eq!(client.reply().status, 200);
     }
+}
+
+#[test]
+fn a_request_that_waits_for_a_busy_runtime_is_not_mistaken_for_silence() {
+    let limits = Limits {
+        header_timeout: SERVICE_TIME,
+        close_timeout: SERVICE_TIME,
+        close_deadline: LONG,
+        ..Limits::default()
+    };
+    // With this interval, the server can sweep after each request.
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .event_interval(1)
+        .enable_all()
+        .build()
+        .unwrap();
+    assert_slow_requests_are_answered(limits, &runtime);
+}
+
+#[test]
+fn a_request_that_waits_for_a_busy_worker_is_not_lost_to_eviction() {
+    let limits = Limits {
+        connections: 4,
+        close_deadline: LONG,
+        ..no_timeouts()
+    };
+    // This thread accepts. Only the worker polls for I/O and serves, so yielding does not wait for either.
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
+        .unwrap();
+    assert_slow_requests_are_answered(limits, &runtime);
 }
 
 #[test]
