@@ -17,7 +17,7 @@ fn each_platform_leaves_time_to_flush_after_a_server_that_hangs() {
         .lines()
         .filter(|line| line.contains(" | SIG"))
         .collect();
-    assert_eq!(rows.len(), 8, "the header and seven platforms");
+    assert_eq!(rows.len(), 9, "the header and eight platforms");
     thread::scope(|scope| {
         for row in rows.into_iter().skip(1) {
             scope.spawn(move || stop_as_in(row));
