@@ -1,9 +1,11 @@
-//! Runs the code of `docs/shutdown.md` for closing a pool, and that of `docs/workers.md` for tasks that a service already has.
+//! Runs the code of `docs/shutdown.md` for a migration and for closing a pool, and that of
+//! `docs/workers.md` for tasks that a service already has.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use health_core::Health;
+use health_core::{Health, Probe};
+use health_testkit::harness::until_async;
 use health_testkit::log::Log;
 use health_testkit::postgres;
 
@@ -13,12 +15,45 @@ mod tracker {
     include!(concat!(env!("OUT_DIR"), "/tracker.rs"));
 }
 
+mod starting {
+    include!(concat!(env!("OUT_DIR"), "/migrate.rs"));
+}
+
 mod closing {
     include!(concat!(env!("OUT_DIR"), "/clean_up.rs"));
 
     pub(super) fn attach(shutdown: &Shutdown, pool: sqlx::PgPool) {
         clean_up(shutdown, tempfile::tempfile().unwrap(), pool).unwrap();
     }
+}
+
+#[tokio::test]
+async fn replicas_that_migrate_at_the_same_time_all_start() {
+    let database = postgres::start().await;
+    let admin = postgres::admin(database.port).await;
+    // Keeps a new table uncommitted for long enough that the migrations overlap.
+    let slow_down = "CREATE FUNCTION pause() RETURNS event_trigger LANGUAGE plpgsql
+            AS 'BEGIN PERFORM pg_sleep(0.3); END';
+        CREATE EVENT TRIGGER pause ON ddl_command_end EXECUTE FUNCTION pause()";
+    admin.batch_execute(slow_down).await.unwrap();
+
+    let url = postgres::admin_address(database.port);
+    let replicas = [Health::new(), Health::new()].map(|health| {
+        let shutdown = Shutdown::new(&health).unwrap();
+        starting::migrate(&shutdown, sqlx::PgPool::connect_lazy(&url).unwrap()).unwrap();
+        health.start().unwrap();
+        (health, shutdown)
+    });
+
+    for (health, shutdown) in &replicas {
+        until_async("the end of the migration", || {
+            health.verdict(Probe::Ready).passing || shutdown.is_announced()
+        })
+        .await;
+        assert!(!shutdown.is_announced(), "a migration has failed");
+    }
+    admin.batch_execute("SELECT id FROM jobs").await.unwrap();
+    postgres::end(database);
 }
 
 #[tokio::test]
