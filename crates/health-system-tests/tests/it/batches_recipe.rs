@@ -3,14 +3,16 @@
 use std::future::pending;
 use std::net::SocketAddr;
 
-use health_core::{CheckStatus, Health};
+use axum::Router;
+use health_core::{BoxError, CheckStatus, Health, NodeStatus, Probe};
 use health_http::axum::RouterExt;
 use health_shutdown::{Phase, Shutdown, ShutdownBuilder, Step, StepResult};
-use health_testkit::harness::{START_LIMIT, WAIT_LIMIT, until_async};
+use health_testkit::harness::{START_LIMIT, WAIT_LIMIT, pass, until_async};
 use health_testkit::log::Log;
 use health_testkit::postgres;
 use health_testkit::server::Server;
 use rustix::process::Signal;
+use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -25,6 +27,21 @@ use tokio::time::{Duration, sleep, timeout};
 )]
 mod recipe {
     include!(concat!(env!("OUT_DIR"), "/start_writer.rs"));
+
+    /// The same writer, which lets each batch fill for 60 s.
+    pub(super) mod costly {
+        use long_wait::fill_batch;
+
+        include!(concat!(env!("OUT_DIR"), "/filling_writer.rs"));
+
+        mod long_wait {
+            include!(concat!(env!("OUT_DIR"), "/long_wait.rs"));
+        }
+    }
+}
+
+mod filling {
+    include!(concat!(env!("OUT_DIR"), "/fill_batch.rs"));
 }
 
 mod flushing {
@@ -37,6 +54,8 @@ mod closing {
 
 const WORKER_TIMEOUT: Duration = Duration::from_mins(1);
 
+type StartWriter = fn(&Health, &Shutdown, PgPool) -> Result<Router, BoxError>;
+
 /// The recipe's service, and its database.
 struct Service {
     database: Server,
@@ -46,7 +65,10 @@ struct Service {
 }
 
 impl Service {
-    async fn start(configure: fn(ShutdownBuilder) -> ShutdownBuilder) -> Self {
+    async fn start(
+        start_writer: StartWriter,
+        configure: fn(ShutdownBuilder) -> ShutdownBuilder,
+    ) -> Self {
         let database = postgres::start().await;
         let mut lines = include_str!("../../../../docs/recipes/batches.md").lines();
         let table = lines.find(|line| line.starts_with("CREATE")).unwrap();
@@ -59,7 +81,7 @@ impl Service {
         let url = postgres::admin_address(database.port);
         let options = PgPoolOptions::new().acquire_timeout(Duration::from_secs(3));
         let pool = options.connect_lazy(&url).unwrap();
-        let app = recipe::start_writer(&shutdown, pool).unwrap();
+        let app = start_writer(&health, &shutdown, pool).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let server = axum::serve(listener, app.with_health(&health));
@@ -85,6 +107,12 @@ impl Service {
         stream
     }
 
+    /// Starts a request, and never sends its body.
+    async fn stuck_client(&self) -> TcpStream {
+        let no_body = "expect: 100-continue\r\ncontent-length: 9\r\n\r\n";
+        self.post(no_body, 100).await
+    }
+
     async fn submit(&self, event: &str) {
         let rest = format!("content-length: {}\r\n\r\n{event}", event.len());
         self.post(&rest, 202).await;
@@ -101,13 +129,72 @@ impl Service {
         let row = admin.query_one("SELECT count(*) FROM events", &[]).await;
         row.unwrap().get(0)
     }
+
+    async fn until_stored(&self, events: i64) {
+        let all_stored = async {
+            while self.stored().await < events {
+                sleep(Duration::from_millis(20)).await;
+            }
+        };
+        timeout(WAIT_LIMIT, all_stored).await.unwrap();
+    }
+
+    /// Waits until the rate check has counted `events` in the last minute, and returns the node's
+    /// status. The node must be ready.
+    async fn status_after(&self, events: u64) -> NodeStatus {
+        let all_counted = async {
+            loop {
+                let check = self.health.run_now("events").await.unwrap();
+                if check.details().unwrap()["samples"] == events {
+                    break;
+                }
+                sleep(Duration::from_millis(20)).await;
+            }
+        };
+        timeout(WAIT_LIMIT, all_counted).await.unwrap();
+
+        let readiness = self.health.verdict(Probe::Ready);
+        assert!(readiness.passing, "{readiness:?}");
+        readiness.status
+    }
+}
+
+#[tokio::test]
+async fn skipped_events_degrade_the_node_unless_they_are_a_small_share() {
+    let service = Service::start(recipe::start_writer, |builder| builder).await;
+    let admin = postgres::admin(service.database.port).await;
+
+    // With fewer than 20 events, one is enough.
+    service.submit("invalid").await;
+    service.submit_valid(0..18).await;
+    assert_eq!(service.status_after(19).await, NodeStatus::Degraded);
+
+    // Now a tenth of the events are invalid.
+    service.submit("invalid").await;
+    assert_eq!(service.status_after(20).await, NodeStatus::Healthy);
+
+    let new_constraint = "ALTER TABLE events ADD CHECK (body ? 'customer') NOT VALID";
+    let missing_partition = "DROP TABLE events;
+        CREATE TABLE events (id text PRIMARY KEY, body jsonb) PARTITION BY HASH (id)";
+    for fault in [new_constraint, missing_partition] {
+        pass(Duration::from_secs(70)).await;
+        assert_eq!(service.status_after(0).await, NodeStatus::Healthy);
+
+        admin.batch_execute(fault).await.unwrap();
+        service.submit_valid(100..120).await;
+        assert_eq!(service.status_after(20).await, NodeStatus::Degraded);
+    }
+    postgres::end(service.database);
 }
 
 #[tokio::test]
 async fn an_outage_and_invalid_rows_cost_no_valid_event() {
     let log = Log::up_to(tracing::Level::ERROR);
     let _capture = log.capture();
-    let mut service = Service::start(|builder| builder.deadline(START_LIMIT)).await;
+    let mut service = Service::start(recipe::start_writer, |builder| {
+        builder.deadline(START_LIMIT)
+    })
+    .await;
     service.submit_valid(0..10).await;
     // The later events wait in the queue, and so share a batch.
     service.database.stop(Signal::INT);
@@ -140,26 +227,68 @@ async fn an_outage_and_invalid_rows_cost_no_valid_event() {
 
 #[tokio::test]
 async fn a_stuck_client_costs_no_event_and_is_named_in_the_report() {
-    let service = Service::start(|builder| {
+    let service = Service::start(recipe::start_writer, |builder| {
         builder
             .phase_deadline(Phase::DrainInFlight, Duration::from_secs(1))
             .phase_deadline(Phase::StopServices, Duration::from_secs(1))
     })
     .await;
-    let no_body = "expect: 100-continue\r\ncontent-length: 9\r\n\r\n";
-    let _stuck = service.post(no_body, 100).await;
+    let _stuck = service.stuck_client().await;
     service.submit_valid(0..20).await;
-    let all_stored = async {
-        while service.stored().await < 20 {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(WAIT_LIMIT, all_stored).await.unwrap();
+    service.until_stored(20).await;
 
     service.shutdown.request("test");
     let report = service.shutdown.run().await.to_string();
     assert!(report.contains("may still hold a sender"), "{report}");
     postgres::end(service.database);
+}
+
+#[tokio::test]
+async fn a_waiting_batch_is_stored_in_a_shutdown_despite_a_stuck_client() {
+    let service = Service::start(recipe::costly::start_writer, |builder| {
+        builder.phase_deadline(Phase::DrainInFlight, Duration::from_secs(1))
+    })
+    .await;
+    let _stuck = service.stuck_client().await;
+    service.submit_valid(0..147).await;
+    assert_eq!(service.stored().await, 0);
+
+    service.shutdown.request("test");
+    tokio::select! {
+        () = service.until_stored(147) => {}
+        report = service.shutdown.run() => panic!("the batch was lost: {report}"),
+    }
+    postgres::end(service.database);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_fills_until_it_is_full_or_a_second_has_passed() {
+    // The number of events, the milliseconds between them, and the sizes of the batches.
+    for (count, pause, expected) in [(10, 300, [4, 4, 2]), (1_200, 1, [500, 500, 200])] {
+        let shutdown = Shutdown::new(&Health::new()).unwrap();
+        let (events, mut queue) = mpsc::channel(1_000);
+        let spawned = shutdown.spawn_worker("writer", WORKER_TIMEOUT, |worker| async move {
+            let mut batch = Vec::new();
+            let mut sizes = Vec::new();
+            while queue.recv_many(&mut batch, 500).await > 0 {
+                filling::fill_batch(&worker, &mut queue, &mut batch).await;
+                sizes.push(batch.len());
+                batch.clear();
+            }
+            assert_eq!(sizes, expected);
+        });
+        spawned.unwrap();
+
+        for event in 0..count {
+            events.send(event.to_string()).await.unwrap();
+            sleep(Duration::from_millis(pause)).await;
+        }
+
+        shutdown.request("test");
+        drop(events);
+        let report = shutdown.run().await;
+        assert_eq!(report.exit_code(), 0, "{report}");
+    }
 }
 
 /// How long a flush may run after a server and a worker that never end, in milliseconds.
