@@ -38,7 +38,7 @@ jobs:
       - if: github.event_name == 'schedule'
         run: cargo xtask soak
 
-  # Current releases of the databases, which Debian 12 does not have.
+  # Pinned releases of the databases, newer than those of Debian 12.
   servers:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-latest

@@ -43,7 +43,7 @@ enum Task {
     },
     /// Test the Kubernetes manifests with real pods; needs root
     Kubernetes(kubernetes::Options),
-    /// Test with current releases of PostgreSQL, MySQL, Redis and Valkey; needs micromamba
+    /// Test with pinned, newer releases of PostgreSQL, MySQL, Redis and Valkey; needs micromamba
     Servers,
     /// Run the long tests: leaks, mutated requests, random schedules, fuzzing
     Soak,

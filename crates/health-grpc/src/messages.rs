@@ -1,4 +1,5 @@
-//! The messages of `grpc/health/v1/health.proto`, written by hand so that no build needs `protoc`.
+//! The messages of `grpc/health/v1/health.proto`, written by hand because tonic-health lacks
+//! those of the `List` method.
 
 use std::collections::BTreeMap;
 

@@ -27,9 +27,12 @@ impl ServerHandle {
         &self.local
     }
 
-    /// Closes the server gracefully, and waits until its address is free. This takes at most 5 s.
+    /// Closes the server gracefully, and waits until its address is free.
     ///
     /// Queued clients are still served, and requests in flight finish. Each response has `Connection: close`.
+    ///
+    /// Connections that are still open after 5 s are closed. That limit does not cover accepting
+    /// the listener's backlog, so under a flood of connections this call can take much longer.
     ///
     /// # Cancel safety
     ///

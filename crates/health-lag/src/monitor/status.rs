@@ -93,6 +93,9 @@ pub struct FollowerStatus {
     /// the [horizon](crate::LagOptions::horizon).
     pub breach_predicted: bool,
     /// The time until the follower has caught up, at the current rate.
+    ///
+    /// It is unknown while the lag is only a lower bound because the leader's recorded positions do
+    /// not reach back to the follower's, as in a new monitor.
     pub catch_up: Crossing,
     /// The number of samples.
     pub samples: u64,
