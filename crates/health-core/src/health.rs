@@ -365,7 +365,7 @@ impl Health {
     /// ```
     ///
     /// The worker writes until the check has its first result, and `DiskCheck` runs only every
-    /// 60 s by default, so its limit must leave room for those writes. A worker that takes its jobs
+    /// 60 s by default, so its `limits` must leave space for those writes. A worker that takes its jobs
     /// from a queue must keep the refused job, and retry it.
     pub fn check_state(&self, name: &str) -> Option<Arc<CheckState>> {
         self.shared().read(|engine, _| engine.check(name))

@@ -48,8 +48,8 @@ type Execution = Pin<Box<dyn Future<Output = Result<Value, CommandError>> + Send
 type Summarize = dyn Fn(&Value) -> Option<Summary> + Send + Sync;
 
 /// A command that `health-http`'s admin service offers. The service authenticates the operator, checks the role,
-/// and writes the audit log. In a cluster, the page shows the command's name. Instead of an
-/// error it shows only "failed", whichever role the command requires.
+/// and writes the audit log. In a cluster, the page shows the command's name. If the command fails,
+/// the page shows only "failed", and never the error.
 ///
 /// **Experimental**, like `health-http`'s `admin` feature: it may change in any minor release.
 ///

@@ -31,7 +31,7 @@ impl ServerHandle {
     ///
     /// Queued clients are still served, and requests in flight finish. Each response has `Connection: close`.
     ///
-    /// Connections that are still open after 5 s are closed. That limit does not cover accepting
+    /// Connections that are still open after 5 s are closed. That limit does not interrupt accepting
     /// the listener's backlog, so under a flood of connections this call can take much longer.
     ///
     /// # Cancel safety

@@ -173,6 +173,13 @@ async fn skipped_events_degrade_the_node_unless_they_are_a_small_share() {
     service.submit("invalid").await;
     assert_eq!(service.status_after(20).await, NodeStatus::Healthy);
 
+    // Now a fifth are.
+    service.submit_valid(18..20).await;
+    for _ in 0..3 {
+        service.submit("invalid").await;
+    }
+    assert_eq!(service.status_after(25).await, NodeStatus::Degraded);
+
     let new_constraint = "ALTER TABLE events ADD CHECK (body ? 'customer') NOT VALID";
     let missing_partition = "DROP TABLE events;
         CREATE TABLE events (id text PRIMARY KEY, body jsonb) PARTITION BY HASH (id)";
