@@ -39,6 +39,7 @@ impl<R: BufRead> Lines<R> {
         if let Some(line) = self.again.pop_front() {
             return Ok(Some(line));
         }
+
         let mut text = Vec::new();
         let mut length = 0_usize;
         loop {
@@ -50,6 +51,7 @@ impl<R: BufRead> Lines<R> {
             if chunk.is_empty() && length == 0 {
                 return Ok(None);
             }
+
             let end = chunk.iter().position(|byte| *byte == b'\n');
             let part = chunk.get(..end.unwrap_or(chunk.len())).unwrap_or(chunk);
             length = length.saturating_add(part.len());
@@ -58,6 +60,7 @@ impl<R: BufRead> Lines<R> {
             } else {
                 text = Vec::new();
             }
+
             let read = part.len() + usize::from(end.is_some());
             self.input.consume(read);
             // An empty chunk is the end of a last line that has none.
@@ -65,6 +68,7 @@ impl<R: BufRead> Lines<R> {
                 break;
             }
         }
+
         self.number += 1;
         Ok(Some(Line {
             number: self.number,
@@ -123,6 +127,7 @@ mod tests {
         let input = input
             .chain(io::repeat(b'x').take(long + 1))
             .chain(&b"\ny"[..]);
+
         let lines = all(input, 1 << 16);
         let lengths: Vec<_> = lines
             .iter()

@@ -62,11 +62,13 @@ impl Replay {
             .start_paused(true)
             .build()?;
         let _clock = runtime.enter();
+
         let options = LagOptions::new()
             .warning(WARNING.min(threshold / 2))
             .critical(threshold);
         let monitor = LagMonitor::with_options(&Health::new(), options)?;
         let follower = monitor.register_follower("trace")?;
+
         Ok(Self {
             runtime,
             monitor,
@@ -98,12 +100,14 @@ impl Replay {
         if gap > CENTURY {
             return Err(RowError::Leap(row.time_text.clone()));
         }
+
         self.runtime.block_on(advance(gap));
         let _clock = self.runtime.enter();
         // Reading the status raises the alerts that are due before this row.
         let status = self.follower.status();
         let had_no_data =
             status.is_some_and(|status| status.conditions.contains(Condition::NoData));
+
         self.follower.push(Sample::new(row.leader, row.applied))?;
         self.last = at;
         self.origin.get_or_insert(row.time);
@@ -115,18 +119,21 @@ impl Replay {
         let Some(status) = self.follower.status() else {
             return fields;
         };
+
         let shown = Condition::ALL.iter().copied().filter(|&condition| {
             status.conditions.contains(condition) || (had_no_data && condition == Condition::NoData)
         });
         fields.push(seconds(status.lag_duration()));
         fields.push(status.level.as_str().to_owned());
         fields.push(joined(shown.map(Condition::as_str)));
+
         for horizon in &self.horizons {
             let forecast = self.follower.forecast(horizon.time);
             fields.push(seconds(forecast.map(|forecast| forecast.lag)));
             fields.push(seconds(forecast.map(|forecast| forecast.lower)));
             fields.push(seconds(forecast.map(|forecast| forecast.upper)));
         }
+
         fields.push(seconds(likely(status.breach)));
         fields.push(seconds(likely(status.catch_up)));
         let alerts = self.monitor.take_alerts().into_iter();
@@ -195,10 +202,12 @@ mod tests {
             replay.row(&row(origin, 10, 10)).unwrap();
             let fields = replay.row(&row(origin + 2.0, 30, 20)).unwrap();
             assert_eq!(field(&replay, &fields, "lag_secs"), "1.0000", "{origin}");
+
             for late in [origin + 2.0, origin + 1.0, origin - 1.0] {
                 let error = replay.row(&row(late, 40, 40)).unwrap_err();
                 assert!(error.to_string().contains("out of order"), "{error}");
             }
+
             let error = replay.row(&row(origin + 4e9, 40, 40)).unwrap_err();
             assert!(matches!(error, RowError::Leap(_)), "{error}");
             replay.row(&row(origin + 3.0, 40, 40)).unwrap();
@@ -211,12 +220,15 @@ mod tests {
         for second in 0..5_u32 {
             replay.row(&row(f64::from(second), 10, 10)).unwrap();
         }
+
         let fields = replay.row(&row(60.0, 10, 10)).unwrap();
         assert_eq!(field(&replay, &fields, "conditions"), "no_data");
         assert_eq!(field(&replay, &fields, "alerts"), "no_data:firing");
+
         let fields = replay.row(&row(61.0, 10, 10)).unwrap();
         assert_eq!(field(&replay, &fields, "conditions"), "");
         assert_eq!(field(&replay, &fields, "alerts"), "");
+
         let fields = replay.row(&row(66.0, 10, 10)).unwrap();
         assert_eq!(field(&replay, &fields, "alerts"), "no_data:resolved");
     }
@@ -263,6 +275,7 @@ mod tests {
             if !of("alerts").is_empty() {
                 printed.push(format!("{second} {}", of("alerts")));
             }
+
             if second == 31 {
                 assert_eq!(of("level"), "warning");
                 let breach: f64 = of("breach_in_secs").parse().unwrap();
@@ -275,6 +288,7 @@ mod tests {
                 );
             }
         }
+
         let expected = [
             "25 predicted_breach:firing",
             "27 lag:firing",

@@ -66,6 +66,7 @@ impl AdminRequest {
             ("audit", ["verify", ..]) => &["head"],
             _ => &[],
         })?;
+
         let (name, target) = match (command, &operands[..]) {
             ("members" | "step-down", [url]) => (command.to_owned(), url),
             ("maintenance", [state @ ("on" | "off"), url]) => {
@@ -88,10 +89,12 @@ impl AdminRequest {
             }
             _ => return Err(format!("wrong arguments for {command}").into()),
         };
+
         let mut target: ProbeTarget = target.parse()?;
         if target.transport == Transport::Grpc {
             return Err("the admin service needs http://, https:// or unix:".into());
         }
+
         let url = &mut target.url;
         // The host of a Unix socket is `localhost`.
         let is_private = url.scheme() == "https" || url.host_str().is_some_and(is_loopback);
@@ -101,6 +104,7 @@ impl AdminRequest {
             );
         }
         url.set_query(None);
+
         Ok(Self {
             client: client.build(TIMEOUT)?,
             target,
@@ -121,6 +125,7 @@ impl AdminRequest {
                 .await?;
             result.insert("verdict".to_owned(), "passed".into());
         }
+
         Ok(if self.options.json {
             format!("{result:#}\n")
         } else {
@@ -135,6 +140,7 @@ impl AdminRequest {
         print_error(&format!(
             "version {version} is active; waiting for the verdict"
         ));
+
         loop {
             let response = self.call("config-verdict", arguments.clone()).await;
             let result = response.as_ref().unwrap_or(&Value::Null);
@@ -164,6 +170,7 @@ impl AdminRequest {
         let json = HeaderValue::from_static("application/json");
         request.headers_mut().insert(CONTENT_TYPE, json);
         *request.body_mut() = Some(arguments.to_string().into());
+
         let response = self.client.send(request, &self.target.transport).await;
         let response = response.map_err(|error| error.to_string())?;
         let body = serde_json::from_slice::<Value>(&response.body);

@@ -74,6 +74,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
     let mut client = ClientOptions::default();
     let mut admin = AdminOptions::default();
     let mut wait = None;
+
     while let Some(argument) = parser.next()? {
         match argument {
             Long("help") | Short('h') => return Ok(Command::Print(HELP.to_owned())),
@@ -103,6 +104,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             _ => return Err(argument.unexpected()),
         }
     }
+
     let Some(command) = command else {
         return Err("expected a command".into());
     };

@@ -61,6 +61,7 @@ impl FromStr for ProbeTarget {
                 return Err(format!("invalid target; expected {forms}"));
             }
         };
+
         let url = parse_url(&url)?;
         Ok(Self { url, transport })
     }

@@ -64,6 +64,7 @@ pub(crate) async fn run(nodes: &[WatchedNode]) -> io::Result<()> {
     let mut interrupt = ctrl_c()?;
     #[cfg(windows)]
     let mut terminate = ctrl_break()?;
+
     let is_terminal = io::stdout().is_terminal();
     if is_terminal {
         print(ENTER_SCREEN)?;
@@ -82,6 +83,7 @@ pub(crate) async fn run(nodes: &[WatchedNode]) -> io::Result<()> {
 async fn show(nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
     let has_colors = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let mut table = Table::new(nodes.len());
+
     // Each node is polled independently, so one that hangs does not delay the others.
     let mut updates = stream::select_all(nodes.iter().enumerate().map(|(index, node)| {
         Box::pin(stream::unfold(Duration::ZERO, move |pause| async move {
@@ -93,6 +95,7 @@ async fn show(nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
             Some(((index, rows), POLL_INTERVAL))
         }))
     }));
+
     while let Some((index, rows)) = updates.next().await {
         let now = clock::now();
         let changes = table.update(index, rows, now);
@@ -123,6 +126,7 @@ async fn fetch_rows(node: &WatchedNode) -> io::Result<Vec<WatchRow>> {
         let result = grpc::check(client, url).await?;
         return Ok(vec![plain_row(&node.label, &result)]);
     }
+
     let mut rows = rows(&node.label, &client.get(url, transport).await?);
     if rows.first().is_some_and(|row| row.status == "stopping") {
         // The row is left out if the node serves no report of its shutdown.
@@ -144,6 +148,7 @@ fn rows(node: &str, response: &BufferedResponse) -> Vec<WatchRow> {
         let result = ProbeResult::from_http(response.status, &response.body);
         return vec![plain_row(node, &result)];
     };
+
     let message = report.message.as_deref().unwrap_or_default();
     let own = WatchRow::for_node(node, &report.status, message);
     let checks = report

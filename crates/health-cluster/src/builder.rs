@@ -244,23 +244,28 @@ impl ClusterBuilder {
         if let Some(key) = self.audit_keys.iter().find(|key| key.len() < MIN_AUDIT_KEY) {
             return Err(JoinError::AuditKey(key.len()));
         }
+
         #[cfg(feature = "peers")]
         let (listener, endpoint) = self.listen().await?.unzip();
         #[cfg(not(feature = "peers"))]
         let endpoint = None;
+
         let incarnation = getrandom::u64().map_err(|error| JoinError::Random(error.into()))?;
         let (cluster, mut driver) = self.assemble(store, Clock::new(), incarnation, endpoint)?;
         let Cluster { health, shared } = &cluster;
+
         #[cfg(feature = "peers")]
         if let Some((socket, tls)) = listener {
             driver.transport = Some(Box::new(tls.clone()));
             let server = peers::serve(socket, tls, shared.clone());
             driver.tasks.push(server.boxed());
         }
+
         #[cfg(feature = "admin")]
         reconciler::restore(shared, health).await?;
         driver.heartbeats.exchange(shared, true).await;
         incidents::observe(shared);
+
         health.attach(NAME, ClusterExtension(shared.clone()))?;
         #[cfg(feature = "admin")]
         {
@@ -268,6 +273,7 @@ impl ClusterBuilder {
             driver.tasks.push(audit::run(shared.clone()).boxed());
             driver.tasks.push(reconciler::run(shared.clone()).boxed());
         }
+
         health.spawn(driver.run());
         Ok(cluster)
     }
@@ -284,15 +290,18 @@ impl ClusterBuilder {
             return Err(JoinError::Size);
         }
         let timings = self.timings(store.timings())?;
+
         let health = self.health;
         let heartbeat = timings.lease * 3 + Duration::from_secs(5);
         let reporter = health.register_reporter(ReporterSpec::new(NAME).heartbeat(heartbeat))?;
+
         let incarnation = format!("{incarnation:016x}");
         let name = match &*health.report().node_id {
             "" => incarnation.clone(),
             name => name.to_owned(),
         };
         let me = MemberId { name, incarnation };
+
         let clock = Arc::new(clock);
         let terms = TermPublisher::new(Arc::clone(&clock));
         let context = Context {
@@ -308,6 +317,7 @@ impl ClusterBuilder {
             jobs: Mutex::default(),
             turns: Turns::default(),
         };
+
         let shared = Arc::new(Shared {
             health: WeakHealth::new(&health),
             #[cfg(feature = "admin")]
@@ -329,6 +339,7 @@ impl ClusterBuilder {
             documents: tokio::sync::watch::Sender::default(),
         });
         shared.lock().cluster_jobs.expected = self.expected_jobs;
+
         let driver = Driver {
             shared: Arc::clone(&shared),
             terms,
@@ -356,9 +367,11 @@ impl ClusterBuilder {
                 None => Ok(None),
             };
         };
+
         let failed = |error| JoinError::Listen(address.clone(), error);
         let socket = crate::listener::bind(address).await.map_err(failed)?;
         let tls = PeerTls::generate().map_err(|error| failed(io::Error::other(error)))?;
+
         let advertised = match advertise {
             Some(address) if is_connectable(&address) => address,
             Some(address) => return Err(JoinError::Address(address)),
@@ -377,6 +390,7 @@ impl ClusterBuilder {
         if interval.is_zero() || interval > MAX_PERIOD {
             return Err(JoinError::Interval(interval));
         }
+
         Ok(Timings {
             lease,
             interval,

@@ -40,6 +40,7 @@ impl Driver {
         let shared = &*self.shared;
         let budgets = Budgets::new(shared);
         scopeguard::defer!(detach(shared));
+
         let candidate = Candidate::new(shared, &self.reporter);
         let others = async {
             tokio::join!(
@@ -54,6 +55,7 @@ impl Driver {
             () = campaign::run(&shared.context, &self.terms, candidate) => {}
             _ = others => {}
         }
+
         // Only a member that leaves gets here. If its task dies instead, the dropped reporter fails the check.
         if let Some(health) = shared.health.upgrade() {
             let _ = health.unregister(NAME);
@@ -120,6 +122,7 @@ async fn exchange_with_store(shared: &Shared, budgets: &Budgets<'_>, mut heartbe
             shared.admin.wake();
             guard::release_restart(shared, &me).await;
         }
+
         incidents::observe(shared);
         sleep(interval / 4).await;
         let _ = timeout(interval * 3 / 4, shared.context.wake_heartbeats.notified()).await;
@@ -134,10 +137,12 @@ async fn exchange_with_peers(
 ) {
     let mut ticks = interval(shared.timings.interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     for round in 1.. {
         ticks.tick().await;
         let has_store = shared.lock().store_failure.is_none();
         let me = shared.next_heartbeat();
+
         let mut responses = Vec::new();
         if let Some(transport) = &transport {
             let peers = shared.lock().member_list.peers_to_query(has_store, round);
@@ -150,6 +155,7 @@ async fn exchange_with_peers(
             });
             responses = join_all(queries).await;
         }
+
         let has_peer = responses.iter().any(|(_, response)| response.is_ok());
         let source = has_peer.then_some(Source::Peers);
         let mut state = shared.lock();

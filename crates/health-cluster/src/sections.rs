@@ -45,12 +45,14 @@ fn member_row(member: Member, leader: Option<&String>) -> Row {
             .status(CheckStatus::Degraded)
             .field("state", text("maintenance"));
     }
+
     let seen = member.seen.and_then(|age| clock::wall().checked_sub(age));
     row = row
         .field("role", text(if is_leader { "leader" } else { "member" }))
         .field("ready", text(if member.ready { "yes" } else { "no" }))
         .field("version", Field::Text(member.version))
         .field("seen", seen.map_or_else(|| text("never"), Field::Time));
+
     if let Some(lag) = member.lag {
         row = row.field("lag", Field::Seconds(lag));
     }
@@ -74,6 +76,7 @@ fn job_row(name: &str, job: &JobStatus) -> Row {
             .message(problem),
         None => Row::new(name).status(CheckStatus::Healthy),
     };
+
     let Some(rounds) = &job.state.rounds else {
         return row;
     };

@@ -44,6 +44,7 @@ impl Sanitized {
             details,
             error,
         } = &mut outcome;
+
         *message = sanitize_line(take(message), redaction, MAX_MESSAGE);
         let details_dropped = sanitize_details(details, redaction);
         let error = error.take().map(|error| {
@@ -52,6 +53,7 @@ impl Sanitized {
                 .unwrap_or_else(|text| format!("the error itself panicked: {text}"));
             redaction.line(&chain)
         });
+
         Self {
             outcome,
             details_dropped,
@@ -113,6 +115,7 @@ pub(crate) fn sanitize_line<'a>(
     if text.is_empty() {
         return text;
     }
+
     let redacted = redaction.text(scanned_prefix(&text));
     let clean = redacted.len() <= bound && !redacted.contains(breaks_line);
     match redacted {
@@ -144,6 +147,7 @@ fn sanitize_details(details: &mut Map<String, Value>, redaction: &Redaction) -> 
         dropped: 0,
     };
     let mut room = MAX_DETAILS.saturating_sub("{}".len());
+
     for (key, value) in take(details) {
         let entry = cleaner.entry(&key, value, 1);
         // `["key",value]` is a byte longer than `"key":value,`.
@@ -257,6 +261,7 @@ mod tests {
                 expected
             );
         }
+
         let cut = format!("{}postgres://u:{}@h", "x".repeat(480), "s3cret".repeat(20));
         assert!(
             !sanitize(Outcome::unhealthy(cut))
@@ -265,6 +270,7 @@ mod tests {
                 .contains("s3cret"),
             "redacted before it is cut"
         );
+
         let constant = sanitize(Outcome::unhealthy("plain")).outcome.message;
         assert!(matches!(constant, Cow::Borrowed(_)), "it is not copied");
         assert_eq!(Redaction::default().line(&"x".repeat(9_000)).len(), 2_048);
@@ -281,6 +287,7 @@ mod tests {
             o.detail(format!("key{i}"), "x".repeat(100))
         });
         let sanitized = sanitize(flood);
+
         let json = serde_json::to_string(&sanitized.outcome.details).unwrap();
         assert!(
             json.len() <= MAX_DETAILS && json.len() > MAX_DETAILS - 200,
@@ -300,6 +307,7 @@ mod tests {
             "db": {"passwd": "hunter2", "tls": true, "list": [{"auth": {"x": "hunter2"}}, "token=hunter2"]},
             "secret": 42, "token": null, "password_set": true, "password=hunter2": 1,
         });
+
         let sanitized = sanitize(Outcome::healthy().with_details(details));
         let text = serde_json::to_string(&sanitized.outcome.details).unwrap();
         assert!(!text.contains("hunter2") && !text.contains("42"), "{text}");
@@ -344,6 +352,7 @@ mod tests {
                     .detail("deep", deep)
                     .detail("password", Value::from(vec![1])),
             );
+
             let open = open.repeat(7);
             let close = close.repeat(7);
             assert_eq!(

@@ -24,6 +24,7 @@ impl Spec {
         if let Some(problem) = &self.problem {
             return Err(problem.clone());
         }
+
         for (what, duration) in [
             ("interval", Some(self.interval)),
             ("timeout", Some(self.timeout)),
@@ -44,6 +45,7 @@ impl Spec {
         if self.thresholds.down == 0 || self.thresholds.up == 0 {
             return Err("a threshold is 0; the minimum is 1".into());
         }
+
         if self.impact_for(Probe::Live) == Some(Impact::Informational) {
             return Err("`live` has no effect on an informational check".into());
         }
@@ -58,12 +60,14 @@ impl Spec {
                 return Err("a budget needs a check that fails readiness; add `critical`".into());
             }
         }
+
         let period = self.interval.saturating_add(self.jitter);
         if let Some(max_age) = self.max_age.filter(|age| !is_reporter && *age <= period) {
             return Err(format!(
                 "max_age {max_age:?} ends between two runs; raise it above interval + jitter, {period:?}"
             ));
         }
+
         for (what, got, max) in [
             ("runs of history", self.history, MAX_HISTORY),
             ("tags", self.tags.len(), MAX_TAGS),
@@ -77,6 +81,7 @@ impl Spec {
                 return Err(format!("{got} {what}; at most {max} are allowed"));
             }
         }
+
         Ok(())
     }
 }
@@ -116,6 +121,7 @@ mod tests {
             change(&mut spec);
             spec.validate(false).unwrap_err().to_string()
         };
+
         for (text, word) in [
             (refused(|s| s.interval = Duration::ZERO), "interval is zero"),
             (refused(|s| s.timeout = Duration::ZERO), "timeout is zero"),
@@ -162,6 +168,7 @@ mod tests {
         ] {
             assert!(text.contains(word), "{text}");
         }
+
         let at_the_limits = Spec {
             history: MAX_HISTORY,
             latency_limits: Some((Duration::from_secs(1), Duration::from_secs(1))),
@@ -181,6 +188,7 @@ mod tests {
         ] {
             assert_eq!(validate_name(good), Ok(()), "{good}");
         }
+
         for bad in [
             "",
             ".",
@@ -195,6 +203,7 @@ mod tests {
         ] {
             assert!(validate_name(bad).is_err(), "{bad:?}");
         }
+
         let text = validate_name(&"x".repeat(10_000)).unwrap_err().to_string();
         assert!(text.len() < 200, "{text}");
     }

@@ -81,6 +81,7 @@ impl Connector {
         connector.set_keepalive_interval(endpoint.get_tcp_keepalive_interval());
         connector.set_keepalive_retries(endpoint.get_tcp_keepalive_retries());
         connector.set_connect_timeout(endpoint.get_connect_timeout());
+
         let tls = match &self.transport {
             // The client selects this scheme for OpenSSL's options. A tonic without TLS would connect in plain text.
             Transport::Plain if endpoint.uri().scheme() == Some(&Scheme::HTTPS) => {
@@ -93,6 +94,7 @@ impl Connector {
             }
             Transport::OwnTls(tls) => tls.clone(),
         };
+
         let host = endpoint.uri().host().unwrap_or_default();
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())?;
         let tcp = connector.map_err(BoxError::from);
@@ -100,6 +102,7 @@ impl Connector {
             let handshake = tls.connect(name, stream.into_inner());
             async { Ok::<_, BoxError>(TokioIo::new(handshake.await?)) }
         });
+
         // etcd reads the client certificate only for requests with this scheme.
         let mut origin = endpoint.uri().clone().into_parts();
         origin.scheme = Some(Scheme::HTTPS);
@@ -129,6 +132,7 @@ impl BalancedChannelBuilder for Connector {
                 Change::Remove(uri) => discover::Change::Remove(uri),
             })))
         });
+
         let balanced = Buffer::new(Balance::new(discovered), BUFFER);
         Ok((Channel::Custom(BoxCloneSyncService::new(balanced)), sender))
     }

@@ -34,6 +34,7 @@ impl Endpoints {
     /// an optional query. The error does not repeat the text, which may contain a password.
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidSettings> {
         let (list, query) = text.split_once('?').unwrap_or((text, ""));
+
         let mut addresses = Vec::new();
         let mut credentials = None;
         for endpoint in list.split(',') {
@@ -50,6 +51,7 @@ impl Endpoints {
             }
             credentials = credentials.or(login);
         }
+
         let has_http = addresses.iter().any(|address| address.scheme == HTTP);
         let has_https = addresses.iter().any(|address| address.scheme == HTTPS);
         let has_tls_files = !query.is_empty();
@@ -61,6 +63,7 @@ impl Endpoints {
         } else {
             None
         };
+
         Ok(Self {
             addresses,
             credentials,
@@ -95,6 +98,7 @@ fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
     let scheme = scheme.unwrap_or_default();
     let rest = endpoint.strip_prefix(scheme)?;
     let rest = rest.strip_suffix('/').unwrap_or(rest);
+
     let (credentials, authority) = match rest.rsplit_once('@') {
         Some((userinfo, _)) if userinfo.contains(['/', '#', ' ']) => return None,
         Some((userinfo, authority)) => {
@@ -103,6 +107,7 @@ fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
         }
         None => (None, rest),
     };
+
     let authority: Authority = authority.parse().ok()?;
     if authority.host().is_empty() || authority.port_u16()? == 0 {
         return None;
@@ -131,6 +136,7 @@ fn tls_connector(query: &str) -> Result<TlsConnector, InvalidSettings> {
         let read = std::fs::read(&*percent_decode_str(path).decode_utf8_lossy());
         *content = Some(read.map_err(|error| invalid(format!("cannot read `{name}`: {error}")))?);
     }
+
     let tls = roots.map_or_else(|| Ok(Tls::default()), Tls::with_roots_pem)?;
     let tls = match (certificate, key) {
         (None, None) => tls,
@@ -139,6 +145,7 @@ fn tls_connector(query: &str) -> Result<TlsConnector, InvalidSettings> {
         }
         _ => return Err(invalid("cannot use only one of `cert` and `key`")),
     };
+
     let mut config = tls.client_config()?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config).into())
@@ -193,6 +200,7 @@ mod tests {
                 addresses().all(|address| hosts.contains(&address.authority.host())),
                 "{text}"
             );
+
             let parsed = read.credentials.as_ref();
             let parsed = parsed.map(|read| (&*read.user, read.password.as_deref().unwrap()));
             assert_eq!(parsed, login, "{text}");

@@ -36,6 +36,7 @@ impl Hedge {
         let mut waiting = 0..limit;
         let mut running = FuturesUnordered::new();
         let mut due = now();
+
         loop {
             if running.is_empty() && now() < due {
                 sleep_until(due.into()).await;
@@ -48,6 +49,7 @@ impl Hedge {
                 running.push(async move { (number, started, response.await) });
                 due = started + delay(*lock(&self.0), number);
             }
+
             let finished = if waiting.is_empty() {
                 running.next().await
             } else {
@@ -56,6 +58,7 @@ impl Hedge {
             let Some((number, started, result)) = finished else {
                 continue;
             };
+
             match result.as_ref().err().and_then(retry) {
                 Some(Retry::Now) => due = now(),
                 Some(Retry::Later) => {}

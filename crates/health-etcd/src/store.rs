@@ -121,10 +121,12 @@ impl EtcdStore {
         }
         let is_first = checked_at.replace(now).is_none();
         drop(checked_at);
+
         // At the first check, etcd may be too new for a compaction.
         if is_first && revision <= MAX_HISTORY_REVISIONS {
             return;
         }
+
         let old = (revision - MAX_HISTORY_REVISIONS).max(1);
         let options = GetOptions::new().with_revision(old);
         let read = self.source.get(&self.prefix, &options);
@@ -154,6 +156,7 @@ impl EtcdStore {
             None => TxnOp::delete(&*key, None),
         };
         let transaction = &Txn::new().when([is_expected]).and_then([write]);
+
         // An attempt may conflict with another attempt of this call. So a conflict is only certain
         // once etcd has rejected all of them.
         let in_doubt = &AtomicUsize::new(0);
@@ -169,6 +172,7 @@ impl EtcdStore {
             }
             Ok(response)
         });
+
         let response = with_timeout(write).await?;
         match response.header().map(ResponseHeader::revision) {
             Some(revision) if response.succeeded() => Ok(Version::new(revision)),

@@ -96,14 +96,17 @@ where
         let is_http1 = request.version() < Version::HTTP_2;
         let method = request.method().clone();
         let health = self.layer.health.clone();
+
         let is_safe = method.is_safe();
         let path = request.uri().path();
         if !startup::admits(&health, self.layer.endpoints.as_ref(), is_safe, path) {
             return Box::pin(async { Ok(startup::unavailable()) });
         }
+
         let response = self.inner.call(request);
         Box::pin(async move {
             let mut response = response.await?;
+
             // Checked after the response, because the node may have begun to stop meanwhile.
             if is_http1
                 && health.lifecycle() >= Lifecycle::Stopping
@@ -112,6 +115,7 @@ where
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(CONNECTION, close);
             }
+
             let content_type = response.headers().get(CONTENT_TYPE);
             let timer = content_type
                 .and_then(|value| SilenceTimer::new(health, method.as_str(), value.as_bytes()));

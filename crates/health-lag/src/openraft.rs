@@ -91,6 +91,7 @@ fn readings<NID: NodeId, N: Node>(
     let Some(replication) = &metrics.replication else {
         return Ok(Readings::inactive());
     };
+
     let quorum = metrics.millis_since_quorum_ack.map(Duration::from_millis);
     if quorum.is_some_and(|since| since > silence) {
         return Err(SourceError::new(
@@ -103,6 +104,7 @@ fn readings<NID: NodeId, N: Node>(
             "the metrics of the raft leader do not change, so it seems to send no heartbeats",
         ));
     }
+
     let leader = metrics.last_log_index;
     let epoch = metrics.current_term;
     let mut readings = Readings::new();
@@ -120,6 +122,7 @@ fn readings<NID: NodeId, N: Node>(
         let reading = FollowerReading::new(id.to_string(), sample);
         readings = readings.follower(reading.detail("leader", metrics.id.to_string()));
     }
+
     Ok(match leader {
         Some(position) => readings.leader(position, epoch),
         None => readings,
@@ -187,6 +190,7 @@ mod tests {
         assert!(!readings.is_inactive);
         let leader = readings.leader.unwrap();
         assert_eq!(leader, (100, 3));
+
         let [two, four] = readings.followers() else {
             panic!("{readings:?}")
         };
@@ -209,8 +213,10 @@ mod tests {
             change(&mut metrics);
             readings(&metrics, Duration::ZERO, SECOND)
         };
+
         let none = change(|metrics| metrics.replication = None).unwrap();
         assert!(none.followers().is_empty() && none.is_inactive && none.leader.is_none());
+
         for (changed, words) in [
             (
                 change(|metrics| metrics.millis_since_quorum_ack = Some(1_001)),
@@ -228,6 +234,7 @@ mod tests {
             let error = changed.unwrap_err();
             assert!(error.message().contains(words), "{error}");
         }
+
         let late = SECOND + Duration::from_millis(1);
         let error = readings(&metrics(), late, SECOND).unwrap_err();
         assert!(error.message().contains("do not change"), "{error}");
@@ -236,6 +243,7 @@ mod tests {
             ..metrics()
         };
         assert!(readings(&alone, late, SECOND).is_ok());
+
         let empty = change(|metrics| metrics.last_log_index = None).unwrap();
         assert!(
             empty

@@ -170,6 +170,7 @@ impl MysqlCheck {
         if one.value::<u8>(0)? != 1 {
             return Err(unexpected_answer());
         }
+
         let queried = self.query_state(&mut state, deadline).await;
         queried.map_err(|error| error.with_latency(Some(one.latency_ms)))?;
         Ok(state)
@@ -189,6 +190,7 @@ impl MysqlCheck {
         if self.expectations == Expectations::default() {
             return Ok(());
         }
+
         let sql = format!(
             "SELECT {READ_ONLY}, @@global.innodb_read_only, @@global.max_connections, @@version"
         );
@@ -199,6 +201,7 @@ impl MysqlCheck {
             } else {
                 self.source.query(&sql, deadline).await?
             };
+
         let read_only: String = variables.value(0)?;
         let innodb_read_only: String = variables.value(1)?;
         state.writable =
@@ -210,6 +213,7 @@ impl MysqlCheck {
                 limit: variables.value(2)?,
             });
         }
+
         if expected_role.is_some() && status.is_group_secondary() {
             state.role = Some(DatabaseRole::Replica);
             state.replication = Some(ReplicationState::Running);
@@ -275,6 +279,7 @@ fn role(
         }
         return Ok((Some(DatabaseRole::Primary), None));
     }
+
     let replication = if channels.iter().all(Channel::runs) {
         ReplicationState::Running
     } else {
@@ -311,6 +316,7 @@ mod tests {
             applies,
             ..Channel::default()
         };
+
         for (channels, expected) in [
             (vec![], (Some(Primary), None)),
             (vec![channel(true, true)], (Some(Replica), Some(Running))),

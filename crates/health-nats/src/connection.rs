@@ -181,6 +181,7 @@ impl Connector {
             );
             return Err(InvalidSettings::new(NAME, problem));
         }
+
         // The error must not repeat the URL, which may contain a password.
         let servers: Option<Vec<ServerConfig>> = urls.split(',').map(ServerConfig::parse).collect();
         let servers = servers.ok_or_else(|| {
@@ -189,6 +190,7 @@ impl Connector {
                 "cannot use the URL; expected nats://[user:password@]host[:port], nats://token@host or tls://…, or several separated by commas; write special characters in a password as %XX",
             )
         })?;
+
         if options.is_some() {
             tls::provider().map_err(|_| InvalidSettings::new(NAME, OPTIONS_NEED_PROVIDER))?;
         } else if requires_tls(&servers) {
@@ -207,6 +209,7 @@ impl Connector {
             }
             None => default_options(needs_tls),
         };
+
         let options = &options;
         let tls_problem = &tls_problem;
         connect_to_any(&self.servers, |server| async move {
@@ -254,6 +257,7 @@ impl ServerConfig {
             (None, None) => None,
             (user, password) => Some(Credentials::decode(user.unwrap_or_default(), password)?),
         };
+
         let mut url = address.into_inner();
         // The client would connect to `wss://` in plain text.
         if !matches!(url.scheme(), "nats" | "tls") {
@@ -278,6 +282,7 @@ impl ServerConfig {
         let port = self.address.port();
         let found = self.resolver.addresses(host, port).await;
         found.map_err(|error| ConnectError::with_source(ConnectErrorKind::Dns, error))?;
+
         let lame_duck = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&lame_duck);
         let options = match self.credentials.clone() {
@@ -300,6 +305,7 @@ impl ServerConfig {
                 }
                 std::future::ready(())
             });
+
         let client = options.connect(&self.address).await?;
         // The client's task would go on to reconnect after the client was dropped. With an address at which
         // nothing can listen it gives up, and the next run makes a new client.
@@ -324,6 +330,7 @@ mod tests {
             let server = ServerConfig::parse(url).unwrap();
             assert_eq!(server.address.as_url_str(), address, "{url}");
         }
+
         for invalid in [
             "nats://:sw0rdfish@db01",
             "nats://%ff@db01",

@@ -178,6 +178,7 @@ impl Check for PostgresCheck {
             PING => PING.to_owned(),
             state => format!("{state}; {}", synchronous::SQL),
         };
+
         let deadline = server::deadline(cx);
         let query = self.source.query(&sql, target(self.expectations), deadline);
         let query = self.pool.run(deadline, query);
@@ -185,6 +186,7 @@ impl Check for PostgresCheck {
             self.read(&answer)
                 .ok_or_else(|| ServerError::new(ErrorKind::UnexpectedAnswer))
         });
+
         match state {
             Ok(state) => judge(NAME, self.expectations, &state),
             Err(error) => error.outcome(NAME),
@@ -242,6 +244,7 @@ fn state(answer: &ResultSet) -> Option<ServerState> {
         tls: answer.tls,
         ..ServerState::default()
     };
+
     let [recovery, read_only, connections @ ..] = columns.as_slice() else {
         return (columns == ["1"]).then_some(state);
     };
@@ -255,6 +258,7 @@ fn state(answer: &ResultSet) -> Option<ServerState> {
         "off" => false,
         _ => return None,
     };
+
     state.role = Some(role);
     state.writable = Some(if role == DatabaseRole::Replica {
         Err("it is a replica")
@@ -263,6 +267,7 @@ fn state(answer: &ResultSet) -> Option<ServerState> {
     } else {
         Ok(())
     });
+
     state.connections = match connections {
         [] => None,
         [used, limit] => Some(ConnectionUsage {
@@ -292,6 +297,7 @@ mod tests {
         };
         let mut connections = none;
         connections.watch_connections();
+
         for (expectations, query) in [
             (none, PING),
             (writable, STATE),
@@ -318,6 +324,7 @@ mod tests {
             ..ServerState::default()
         };
         assert_eq!(read(&["1"]), Some(alive));
+
         for (columns, role, writable, connections) in [
             (&["f", "off"][..], DatabaseRole::Primary, true, None),
             (&["f", "on"], DatabaseRole::Primary, false, None),
@@ -357,6 +364,7 @@ mod tests {
         ] {
             assert_eq!(read(columns), None, "{columns:?}");
         }
+
         for rows in [vec![], vec![vec![None]]] {
             let answer = ResultSet {
                 rows,

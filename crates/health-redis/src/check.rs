@@ -122,6 +122,7 @@ impl RedisCheck {
     /// Fills in each answer as it arrives.
     async fn query(&self, state: &mut RedisState) -> Result<(), ServerError> {
         state.latency_ms = Some(self.source.ping().await?);
+
         let info = info(&self.source, "default").await;
         let info = if self.role.is_some() || self.memory.is_some() {
             let info = info?;
@@ -135,6 +136,7 @@ impl RedisCheck {
         } else {
             unless_refused(info)?
         };
+
         let availability = Availability::query(&self.source, info).await?;
         state.problem = availability.problem(self.role == Some(DatabaseRole::Primary));
         Ok(())
@@ -170,10 +172,12 @@ impl Check for RedisCheck {
                 .map_err(|_elapsed| ServerError::new(ErrorKind::TimedOut(self.source.stage())))?
         };
         let result = self.pool.run(deadline, queries).await;
+
         // A former primary may also respond with an error, such as `MASTERDOWN`, before it shows its role.
         if self.role != state.replication.as_ref().map(Replication::role) {
             self.source.close_dedicated();
         }
+
         match result {
             Ok(()) => self.outcome(&state),
             Err(error) => error.with_latency(state.latency_ms).outcome(NAME),
@@ -213,6 +217,7 @@ impl RedisState {
             }
             _ => outcome,
         };
+
         let Some(memory) = &self.memory else {
             return outcome;
         };
@@ -244,6 +249,7 @@ fn judge_memory(limits: StatusLimits, memory: &Memory) -> Assessment {
             "redis has no maxmemory, so its limit is unknown".to_owned(),
         );
     };
+
     let (status, limit) = limits.judge(used);
     let used = percent(used);
     let limit = percent(limit);
@@ -265,6 +271,7 @@ mod tests {
         let up = Replication::Replica(LinkStatus::Up);
         let synchronising = Replication::Replica(LinkStatus::Synchronising);
         let down = Replication::Replica(LinkStatus::Down(Some(3)));
+
         for (expected, found, status, words) in [
             (Primary, &primary, Status::Healthy, "is a primary"),
             (Primary, &up, Status::Unhealthy, "is a replica where"),
@@ -337,6 +344,7 @@ mod tests {
             replication: Some(replication),
             memory: Some(memory(used, Some(100))),
         };
+
         let fine = check.outcome(&state(Replication::Replica(LinkStatus::Up), 10));
         assert_eq!(
             (fine.status(), fine.message()),
@@ -345,11 +353,13 @@ mod tests {
                 "redis responds, is a replica, memory 10 % used, limit 50 %"
             )
         );
+
         let full = check.outcome(&state(Replication::Replica(LinkStatus::Up), 60));
         assert_eq!(
             (full.status(), full.message()),
             (Status::Degraded, "redis memory 60 % used, limit 50 %")
         );
+
         let down = check.outcome(&state(Replication::Replica(LinkStatus::Down(Some(3))), 60));
         assert_eq!(down.status(), Status::Unhealthy);
         assert!(down.message().starts_with("redis replica has no link"));
@@ -364,6 +374,7 @@ mod tests {
         ] {
             assert_eq!(down.details()[name].to_string(), value, "{name}");
         }
+
         assert!(!format!("{check:?}").contains("swordfish"));
     }
 

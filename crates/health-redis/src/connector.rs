@@ -70,6 +70,7 @@ impl Connector {
             );
             return Err(InvalidSettings::new(NAME, problem));
         }
+
         let tls = match (is_tls, url.fragment(), tls) {
             (false, _, None) => None,
             (true, None, tls) => Some(tls.unwrap_or_default()),
@@ -80,6 +81,7 @@ impl Connector {
                 return Err(InvalidSettings::new(NAME, problem));
             }
         };
+
         if is_tls {
             url.set_scheme("redis").map_err(|()| invalid_url())?;
         }
@@ -112,17 +114,20 @@ impl Connector {
                 .connect_through_client(node, config_without_timeouts())
                 .await;
         };
+
         let addresses = self.resolver.addresses(host, *port).await?;
         connect_to_any(&addresses, |&address| async move {
             let Some(tls) = &self.tls else {
                 let config = config_without_timeouts().set_dns_resolver(FixedAddress(address));
                 return self.connect_through_client(node, config).await;
             };
+
             let stream = match (handshake(tls, address, host).await, self.server()) {
                 // Managed clusters announce IP addresses, but have a certificate for the name in the URL.
                 (Err(_), Some((name, _))) if name != *host => handshake(tls, address, &name).await,
                 (stream, _) => stream,
             };
+
             let settings = self.info.redis_settings();
             let config = config_without_timeouts();
             let opened = MultiplexedConnection::new_with_config(settings, stream?, config);
@@ -156,11 +161,13 @@ impl Connector {
         let Some((host, port)) = &self.server() else {
             return self.subscriber_through_client(None).await;
         };
+
         let addresses = self.resolver.addresses(host, *port).await?;
         if let ConnectionAddr::TcpTls { .. } = self.info.addr() {
             // The service's client needs the name to verify the certificate, and resolves it again.
             return self.subscriber_through_client(None).await;
         }
+
         connect_to_any(&addresses, |&address| async move {
             let Some(tls) = &self.tls else {
                 let node = (address.ip().to_string(), *port);

@@ -219,17 +219,20 @@ impl LagSource for RedisReplica {
             self.close_promoted();
             return Ok(Readings::inactive());
         }
+
         let replica = ReplicaState::read(&info).inspect_err(|_| self.replica.close_dedicated())?;
         let primary = match &self.primary {
             Some(primary) => Some(self.query_primary(primary).await?),
             None => None,
         };
+
         let mut reading = FollowerReading::new(&self.name, replica.sample(primary));
         if let LinkStatus::Down(_) = replica.link {
             reading = reading.remark(NOT_LINKED);
         } else if replica.silent_seconds > PING_SECONDS {
             reading = reading.remark("the replica receives nothing from its primary");
         }
+
         let readings = Readings::new().follower(reading);
         Ok(match primary {
             Some(primary) => readings.leader(primary.offset, primary.replication_id),
@@ -338,10 +341,12 @@ fn connected_replica(line: &str, primary: StreamPosition) -> Option<FollowerRead
     let state = *fields.get("state")?;
     let acknowledged: u64 = fields.get("offset")?.parse().ok()?;
     let silent: u64 = fields.get("lag")?.parse().ok()?;
+
     let overdue = Duration::from_secs(silent.saturating_sub(ACKNOWLEDGEMENT_SECONDS));
     let sample = Sample::new(primary.offset, acknowledged)
         .epoch(primary.replication_id)
         .reported_lag(overdue);
+
     let name = if ip.contains(':') {
         format!("[{ip}]:{port}")
     } else {
@@ -390,6 +395,7 @@ impl ReplicaState {
                 "the replica does not follow this primary: their replication ids differ",
             ));
         }
+
         let is_behind = primary.is_some_and(|primary| self.applied.offset < primary.offset);
         // A silent link implies a lag only if the primary has written something.
         let overdue = Duration::from_secs(self.silent_seconds.saturating_sub(PING_SECONDS));
@@ -460,6 +466,7 @@ mod tests {
                 (name, expected)
             );
         }
+
         for (state, primary_offset, listed) in
             [("wait_bgsave", 0, 0), ("online", 100, 0), ("online", 0, 1)]
         {
@@ -470,6 +477,7 @@ mod tests {
             let readings = replicas(&info(&lines)).unwrap();
             assert_eq!(readings.followers().len(), listed, "{lines}");
         }
+
         for (lines, words) in [
             (
                 format!("{primary}slave0:ip=a,port=1"),
@@ -496,6 +504,7 @@ mod tests {
         let up = "master_link_status:up";
         let down = "master_link_status:down";
         let synchronising = "master_link_status:down\r\nmaster_sync_in_progress:1";
+
         for (link, applied, alone, (offset, replication_id), with_primary) in [
             (up, 90, "90/95 of 7", (100, 7), "90/100 of 7"),
             (up, 95, "95/95 of 7", (95, 7), "95/95 of 7"),
@@ -513,12 +522,14 @@ mod tests {
             if let Ok(sample) = replica.sample(None) {
                 assert_eq!((sample.unproven, sample.stopped), (true, link != up));
             }
+
             let primary = StreamPosition {
                 offset,
                 replication_id,
             };
             assert_eq!(brief(&replica.sample(Some(primary))), with_primary);
         }
+
         let primary = info("role:master\r\nconnected_slaves:0\r\nmaster_repl_offset:1");
         let error = ReplicaState::read(&primary).unwrap_err();
         assert!(error.message().contains("is a primary where"), "{error}");

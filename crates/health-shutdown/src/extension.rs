@@ -31,6 +31,7 @@ impl Extension for ShutdownExtension {
         let Some(shutdown) = self.0.upgrade() else {
             return Vec::new();
         };
+
         let report = shutdown.report();
         let report = report.as_ref();
         let phase = report.and_then(|report| report.phase);
@@ -39,6 +40,7 @@ impl Extension for ShutdownExtension {
         let phases = Phase::ALL
             .iter()
             .map(|&each| ([each.as_str()], f64::from(phase == Some(each))));
+
         vec![
             Metric::gauge("health_shutdown_phase", "The phase of the shutdown.")
                 .series(["phase"], phases),

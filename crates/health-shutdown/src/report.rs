@@ -383,6 +383,7 @@ impl ShutdownReport {
                 self.overrun_by([self.waits_for()]);
             }
         }
+
         for step in &mut self.steps {
             step.result.get_or_insert(match step.started {
                 Some(_) => StepResult::Aborted,
@@ -407,6 +408,7 @@ impl ShutdownReport {
             }
             return;
         }
+
         let cause = if self.run_called {
             "code that blocks the runtime or has cancelled `Shutdown::run`"
         } else {
@@ -509,12 +511,14 @@ impl fmt::Display for ShutdownReport {
         } else {
             write!(f, "shutting down: {}", self.reason)?;
         }
+
         if !self.still_running.is_empty() {
             write!(f, "\n  still running: {}", self.still_running.join("; "))?;
         }
         for failure in &self.liveness_failures {
             write!(f, "\n  liveness before the shutdown: {failure}")?;
         }
+
         let name_width = self.steps.iter().map(|step| step.name.len()).max();
         for step in &self.steps {
             write!(
@@ -590,6 +594,7 @@ mod tests {
         use StepResult::{Aborted, Done, Failed, Late, Panicked, Skipped};
         let critical = || Reason::Critical("db".to_owned());
         let signal = || Reason::Signal("SIGTERM");
+
         for (reason, overran, results, code) in [
             (signal(), false, &[][..], 0),
             (signal(), false, &[Some(Done), Some(Late)], 0),
@@ -642,6 +647,7 @@ mod tests {
         let results = [Some(StepResult::Failed)];
         let mut report = report(Reason::Signal("SIGTERM"), false, &results);
         report.steps[0].error = Some("disk full".to_owned());
+
         let text = report.to_string();
         let (summary, step) = text.split_once('\n').unwrap();
         for fact in ["code 71", "SIGTERM", "`queue` failed", "6.2 s"] {

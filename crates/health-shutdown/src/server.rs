@@ -63,18 +63,21 @@ pub(crate) fn spawn<S, E>(
     if dropped.is_cancelled() {
         shutdown.log.write(|| tracing::warn!("{SIGNAL_IGNORED}"));
     }
+
     let handle = Arc::downgrade(shutdown);
     let subject = format!("server `{name}`");
     let task = AbortOnDropHandle::new(runtime.spawn(async move {
         let result = thread::run(catch_panic(|| async { task_result(server.await) }))
             .await
             .unwrap_or_else(|error| Ok(Err(format!("cannot start a thread: {error}"))));
+
         let Some(shutdown) = handle.upgrade() else {
             return result;
         };
         if shutdown.intake_closed.is_cancelled() {
             return result;
         }
+
         let (how, error) = match &result {
             Ok(Ok(())) => {
                 // No failed task, because the error of the step adds a remedy to this reason.
@@ -93,6 +96,7 @@ pub(crate) fn spawn<S, E>(
         shutdown.begin(failure.cause(Reason::Server, Some(tokio::task::id())));
         result
     }));
+
     let running = task.abort_handle();
     let mut step = Step::new(name, |_| async {
         match task.await? {

@@ -21,15 +21,18 @@ pub(crate) fn spawn(
 ) -> Result<(), Error> {
     let spec = ReporterSpec::new(&name).startup();
     let reporter = shutdown.health.register_reporter(spec)?;
+
     let gate = startup_gate(&shutdown.health);
     if shutdown.run_called.is_completed() {
         // A service that is serving keeps its routes open, even if it has had no request yet.
         gate.try_open();
     }
     gate.add_task();
+
     let line = format!("waiting for the startup task `{name}`");
     shutdown.log.write(move || tracing::info!("{line}"));
     lock(&shutdown.unfinished_startup_tasks).push(name.clone());
+
     let succeeded = CancellationToken::new();
     let previous = lock(&shutdown.startup).replace(succeeded.clone());
     let work = catch_panic(|| async {
@@ -38,6 +41,7 @@ pub(crate) fn spawn(
         }
         task_result(work.await)
     });
+
     let mut announced = shutdown.announced.subscribe();
     let handle = Arc::downgrade(shutdown);
     runtime.spawn(async move {
@@ -51,6 +55,7 @@ pub(crate) fn spawn(
         {
             lock(&shutdown.unfinished_startup_tasks).retain(|other| *other != name);
         }
+
         match result {
             Some(Ok(Ok(()))) => {
                 // The routes come first, so that a ready node refuses no request.

@@ -60,6 +60,7 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
             .lease(Duration::from_secs(3))
             .interval(Duration::from_secs(1));
         let cluster = cluster.join(open().await).await.unwrap();
+
         let validate = |text: &String| {
             if text.is_empty() {
                 Err("empty".to_owned())
@@ -71,6 +72,7 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
         health.start().unwrap();
         (health, text)
     };
+
     let mut members = [join("a").await, join("b").await];
     let command = extension_command(&members[1].0, "config-set").unwrap();
     let set = |text: &str, watch_ms: Option<u64>| {
@@ -80,8 +82,10 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
         )
     };
     let [good, bad] = ["\"", "\\"].map(|escaped| escaped.repeat(32 * 1024 - 1));
+
     let refusal = set("", None).await.unwrap_err().to_string();
     assert!(refusal.ends_with("`: empty"), "{refusal}");
+
     set(&good, None).await.unwrap();
     set(&bad, Some(600_000)).await.unwrap();
     for (health, text) in &mut members {
@@ -95,6 +99,7 @@ pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
         // A dropped reporter fails.
         drop(health.register_reporter(ReporterSpec::new("worker")));
     }
+
     for (health, text) in &mut members {
         timeout(
             WAIT_LIMIT,
@@ -141,6 +146,7 @@ pub async fn survives_outages(server: &mut Server, store: SharedStore) {
     ] {
         assert!(matches!(error, StoreError::Unavailable(_)), "{error:?}");
     }
+
     server.restart();
     let version = wait_until_available(&*store).await;
     store.delete("outage", &version).await.unwrap();
@@ -171,6 +177,7 @@ fn assert_conflict(result: &Result<impl Debug, StoreError>) {
 
 async fn writes_compare_and_set(store: &dyn Store, other: &dyn Store) {
     assert_eq!(store.get("leader").await.unwrap(), None);
+
     let mut versions = HashSet::new();
     // The second round begins where the first has deleted the record.
     for _ in 0..2 {
@@ -181,6 +188,7 @@ async fn writes_compare_and_set(store: &dyn Store, other: &dyn Store) {
                 assert_conflict(&other.put("leader", Some(stale), b"other").await);
                 assert_conflict(&other.delete("leader", stale).await);
             }
+
             let version = store.put("leader", expected, value).await.unwrap();
             let is_new = versions.insert(version.clone());
             let written = Some(Record {
@@ -192,10 +200,12 @@ async fn writes_compare_and_set(store: &dyn Store, other: &dyn Store) {
                 is_new || written == current,
                 "{written:?} repeats a version"
             );
+
             assert_conflict(&other.put("leader", None, b"other").await);
             assert_eq!(other.get("leader").await.unwrap(), written);
             current = written;
         }
+
         store
             .delete("leader", &current.unwrap().version)
             .await
@@ -227,6 +237,7 @@ async fn keys_and_values_are_kept(store: &dyn Store) {
         "\u{10ffff}",
         &long,
     ];
+
     let small = names.into_iter().zip(bytes.windows(256));
     let mut records = Records::new();
     for (name, value) in small.chain([("empty", &[][..]), ("large", &bytes)]) {
@@ -235,6 +246,7 @@ async fn keys_and_values_are_kept(store: &dyn Store) {
         let version = store.put(&key, None, &value).await.unwrap();
         records.insert(key, Record { version, value });
     }
+
     while let Some((key, record)) = records.pop_last() {
         // `assert_eq!` would print the large value.
         assert!(
@@ -254,6 +266,7 @@ async fn lists_match_prefixes_literally(store: &dyn Store) {
     for key in keys {
         store.put(key, None, b"").await.unwrap();
     }
+
     for prefix in [
         "a/", "a/b/", "A/", "%/", "_/", "a%/", "a_/", "*/", "\\/", "é/", "e/",
     ] {
@@ -341,6 +354,7 @@ async fn members_publish_at_the_same_time(open: &impl AsyncFn(&'static str) -> S
             store.delete(&key, &expected.unwrap()).await.unwrap();
         });
     }
+
     while let Some(member) = members.join_next().await {
         member.unwrap();
     }
@@ -373,6 +387,7 @@ async fn reads_are_snapshots(store: SharedStore, other: &dyn Store) {
             }
         }
     });
+
     while writer.try_join_next().map(Result::unwrap).is_none() {
         let before = written.load(Ordering::SeqCst);
         let records = other.list("pair/").await.unwrap();

@@ -50,6 +50,7 @@ pub async fn start() -> Server {
 pub async fn create_users(port: u16) {
     let mut admin = admin(port).await;
     admin.query_drop("CREATE DATABASE service").await.unwrap();
+
     let monitor = monitor_privilege();
     // MySQL counts the connections of a user only while the user has a limit.
     let limit = mariadb_or_mysql("", "WITH MAX_USER_CONNECTIONS 1000");
@@ -176,6 +177,7 @@ async fn start_channel(replica: &Server, primary: &Server, channel: &str, option
              source_auto_position=1 FOR CHANNEL '{channel}'; START REPLICA FOR CHANNEL '{channel}'"
         ),
     );
+
     let mut admin = admin(replica.port).await;
     run_each(&mut admin, &statements).await;
     admin.disconnect().await.unwrap();
@@ -185,6 +187,7 @@ async fn start_channel(replica: &Server, primary: &Server, channel: &str, option
 pub async fn start_replica(primary: &Server) -> Server {
     let replica = start_with(2, &[]);
     start_channel(&replica, primary, "", &watcher_options()).await;
+
     let mut admin = admin(replica.port).await;
     let mut source = self::admin(primary.port).await;
     let written = mariadb_or_mysql("SELECT @@gtid_binlog_pos", "SELECT @@gtid_executed");
@@ -193,6 +196,7 @@ pub async fn start_replica(primary: &Server) -> Server {
     let wait = format!("SELECT {function}('{}', 60)", position.unwrap());
     let reached: Option<i32> = admin.query_first(wait).await.unwrap();
     assert_eq!(reached, Some(0), "the replica does not catch up");
+
     for conn in [admin, source] {
         conn.disconnect().await.unwrap();
     }
@@ -242,6 +246,7 @@ fn start_with_files(
                 None => initialize_mariadb(&data),
             });
         }
+
         let mut serve = Command::new(mysql_program().unwrap_or_else(|| "mariadbd".into()));
         serve
             .args(["--no-defaults", "--skip-networking=0"])
@@ -262,6 +267,7 @@ fn start_with_files(
             // The X plugin would listen on a fixed port.
             serve.args(["--sync-binlog=0", "--loose-mysqlx=0"]);
         }
+
         add_common_options(&mut serve, &data).args(&arguments);
         for (option, contents) in &files {
             let path = directory.join(option);
@@ -285,11 +291,13 @@ fn initialize_mysql(program: OsString, data: &Path) {
     let script = data.with_file_name("init.sql");
     let root = "CREATE USER root;\nGRANT ALL ON *.* TO root WITH GRANT OPTION;\n";
     std::fs::write(&script, root).unwrap();
+
     let mut install = Command::new(program);
     install
         .args(["--no-defaults", "--initialize-insecure", SKIP_NAME_RESOLVE])
         .arg(format!("--init-file={}", script.display()));
     run_command(add_common_options(&mut install, data));
+
     // This file has the server's UUID, which the copies must not share.
     std::fs::remove_file(data.join("auto.cnf")).unwrap();
 }
@@ -305,6 +313,7 @@ fn add_common_options<'a>(command: &'a mut Command, data: &Path) -> &'a mut Comm
             "--user=mysql"
         });
     }
+
     // The default log of 96 MiB is slow to create and to copy.
     command.arg(mariadb_or_mysql(
         "--innodb-log-file-size=4M",

@@ -50,6 +50,7 @@ async fn start_with(identity: Option<Identity>) -> Server {
                 );
             });
         }
+
         let mut command = serve(&data, port);
         if let Some(identity) = &identity {
             for (option, name, pem) in [
@@ -66,6 +67,7 @@ async fn start_with(identity: Option<Identity>) -> Server {
         }
         command
     });
+
     let admin = admin(server.port).await;
     for sql in [
         &format!("CREATE ROLE app LOGIN PASSWORD '{VERIFIER}'") as &str,
@@ -165,6 +167,7 @@ fn program(name: &str) -> Command {
         Some(server) => Path::new(&server).with_file_name(name),
         None => debian_program(name),
     };
+
     let mut command = Command::new(path);
     if let Some((uid, gid)) = server_user() {
         command.uid(uid).gid(gid);

@@ -116,6 +116,7 @@ pub fn run<P: PoolUnderTest>() {
     if is_soak() {
         scenarios.extend(SOAK_SCENARIOS);
     }
+
     // Starting the servers takes the CPU that the scenarios need.
     let started = Barrier::new(scenarios.len());
     let test = std::thread::current().name().unwrap_or_default().to_owned();
@@ -128,6 +129,7 @@ pub fn run<P: PoolUnderTest>() {
                 let server = std::panic::catch_unwind(|| block_on(P::start_server()));
                 started.wait();
                 let mut server = server.unwrap();
+
                 let run = async {
                     match scenario {
                         Scenario::Load(load) => survive::<P>(&server, load).await,
@@ -136,6 +138,7 @@ pub fn run<P: PoolUnderTest>() {
                 };
                 // The requests are dropped within the runtime, which sqlx needs for returning a connection.
                 let summary = block_on(async { LocalSet::new().run_until(run).await });
+
                 // The test runner would hide the output of `eprintln!`.
                 let _ = writeln!(std::io::stderr(), "{name}: {summary}");
                 server.end(rustix::process::Signal::TERM);
@@ -150,6 +153,7 @@ async fn survive<P: PoolUnderTest>(server: &Server, load: f64) -> String {
     let service = Service::new(P::new(server.port), Some(30));
     let first = Node::start(&service.pool);
     first.wait_until_ready(PATIENCE).await;
+
     service.send_requests(load);
     let both = async {
         // By now the queue has its full length.
@@ -163,6 +167,7 @@ async fn survive<P: PoolUnderTest>(server: &Server, load: f64) -> String {
         startup = both => startup,
         () = first.assert_stays_ready() => unreachable!(),
     };
+
     let log = service.log.borrow();
     let percent = 100 * log.successes / (log.successes + log.failures);
     assert!(
@@ -182,12 +187,14 @@ async fn fail_and_recover<P: PoolUnderTest>(server: &mut Server, fault: Fault) -
     };
     let node = Node::start(&service.pool);
     node.wait_until_ready(PATIENCE).await;
+
     let connections = join_all((0..POOL_SIZE).map(|_| service.pool.acquire())).await;
     let connections: Vec<_> = connections.into_iter().map(Option::unwrap).collect();
     service.send_requests(match fault {
         Fault::StoppedServer(load) => load,
         _ => NORMAL_LOAD,
     });
+
     let outage = match fault {
         Fault::Leak => {
             let outage = service.watch_outage(&node).await;
@@ -220,6 +227,7 @@ async fn fail_and_recover<P: PoolUnderTest>(server: &mut Server, fault: Fault) -
             outage
         }
     };
+
     // Some pools replace silent connections by themselves.
     let may_heal = matches!(fault, Fault::Silence { .. });
     assert!(may_heal || outage.longest >= UNREADY_WITHIN, "{outage}");
@@ -333,6 +341,7 @@ impl<P: PoolUnderTest> Service<P> {
             sleep(seconds(1)).await;
             timeout(limit, P::query(&mut connection)).await.ok()
         };
+
         spawn_local(async move {
             let sent = Instant::now();
             let has_succeeded = request.await == Some(true);
@@ -353,6 +362,7 @@ impl<P: PoolUnderTest> Service<P> {
         let mut unready_after = None;
         let mut longest_outage = 0;
         let mut serving_since = start;
+
         while seconds_since(start) < UNREADY_WITHIN + 10 {
             sleep(seconds(1)).await;
             let outage = seconds_since(self.log.borrow().last_success);
@@ -360,6 +370,7 @@ impl<P: PoolUnderTest> Service<P> {
             if outage > MAX_GAP {
                 serving_since = Instant::now();
             }
+
             if node.is_ready() {
                 assert!(outage < UNREADY_WITHIN, "{:?}", node.0.report());
             } else {
@@ -368,6 +379,7 @@ impl<P: PoolUnderTest> Service<P> {
                 unready_after.get_or_insert(seconds_since(start));
             }
         }
+
         Outage {
             longest: longest_outage,
             unready_after,

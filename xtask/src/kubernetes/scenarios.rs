@@ -69,6 +69,7 @@ fn wrong_password(sh: &Shell) -> Result<()> {
         let _database = Postgres::new(sh)?;
         let app = App::deploy(sh, CLUSTER, store)?;
         let old = app.pods()?;
+
         let requests = load::during(app.service()?, || {
             app.kubectl(&format!("set env deployment/node DATABASE_URL={WRONG_URL}"))?;
             let seen = watch_endpoints(&app)?;
@@ -78,6 +79,7 @@ fn wrong_password(sh: &Shell) -> Result<()> {
             app.kubectl("rollout undo deployment/node")?;
             app.settle()
         })?;
+
         ensure!(app.pods()? == old, "an old pod was replaced");
         requests.expect_no_loss()?;
     }
@@ -95,16 +97,19 @@ fn database_outage(sh: &Shell) -> Result<()> {
             println!("endpoints during the outage: {counts:?}");
             ensure!(expected(&counts), "unexpected endpoints");
             expect_database_check(&app, false)?;
+
             database.start()?;
             eventually(|| expect_database_check(&app, true))?;
             app.settle()
         })
     };
+
     // The first pod that notices is within the budget, and may be unready until the second one does.
     let are_kept = |counts: &[usize]| counts.iter().all(|&n| n >= 2) && counts.ends_with(&[3]);
     for store in STORES {
         measure(CLUSTER, store, are_kept)?.expect_no_loss()?;
     }
+
     let check = format!("--check=postgres={URL}:critical");
     measure(NODE, &[("--own-thread", &check)], |counts| {
         counts.ends_with(&[0])
@@ -135,6 +140,7 @@ fn expect_database_check(app: &App<'_>, passes: bool) -> Result<()> {
 fn hung_worker(sh: &Shell) -> Result<()> {
     let app = App::deploy(sh, NODE, &[])?;
     let old = app.pods()?;
+
     let patch = r#"[{"op":"add","path":"/spec/template/spec/containers/0/args/-","value":"--job-time=1h"}]"#;
     app.kubectl(&format!("patch deployment/node --type json -p {patch}"))?;
     let pod = eventually(|| {
@@ -143,6 +149,7 @@ fn hung_worker(sh: &Shell) -> Result<()> {
             .find(|pod| !old.contains(pod))
             .context("no new pod")
     })?;
+
     let code = app.await_restart(&pod)?;
     ensure!(code == "70", "{pod} exited with code {code}");
     let description = app.kubectl(&format!("describe pod {pod}"))?;
@@ -155,6 +162,7 @@ fn hung_worker(sh: &Shell) -> Result<()> {
 fn leader(sh: &Shell) -> Result<()> {
     let _database = Postgres::new(sh)?;
     let app = App::deploy(sh, CLUSTER, &[])?;
+
     let mut logs = BTreeMap::new();
     let mut await_leader = |after: u64| {
         eventually(|| {
@@ -169,6 +177,7 @@ fn leader(sh: &Shell) -> Result<()> {
             Ok((epoch, pod))
         })
     };
+
     let faults = ["deleted", "killed", "killed and deleted"];
     for fault in faults.repeat(2) {
         let (epoch, pod) = await_leader(0)?;
@@ -179,11 +188,13 @@ fn leader(sh: &Shell) -> Result<()> {
         if fault.contains("deleted") {
             app.kubectl(&format!("delete pod {pod} --wait=false"))?;
         }
+
         let (epoch, next) = await_leader(epoch)?;
         let time = clock::display(start.elapsed());
         println!("{pod} {fault}: {next} leads after {time}, in epoch {epoch}");
         app.settle()?;
     }
+
     await_leader(0)?;
     println!("{}", app.kubectl("get lease health.node.leader")?);
     Ok(())
@@ -192,6 +203,7 @@ fn leader(sh: &Shell) -> Result<()> {
 /// With the shipped configuration and permissions, Prometheus scrapes the pods of another namespace.
 fn prometheus(sh: &Shell) -> Result<()> {
     let app = App::deploy(sh, NODE, &[])?;
+
     let program = cmd!(sh, "which prometheus").read()?;
     let config = "docs/operations/prometheus.kubernetes.yml";
     // conda-forge's Prometheus is older than `keep_firing_for`. CI tests the complete rules with Debian's.
@@ -204,12 +216,14 @@ fn prometheus(sh: &Shell) -> Result<()> {
         "xtask/kube.sh image prometheus {program} {config} {rules}"
     );
     image.read()?;
+
     cmd!(sh, "kubectl create namespace monitoring").read()?;
     cmd!(sh, "kubectl apply -f docs/operations/prometheus.rbac.yaml").read()?;
     let account = r#"{"spec": {"serviceAccountName": "prometheus"}}"#;
     cmd!(sh, "kubectl -n monitoring run prometheus --image test.invalid/prometheus:1 --overrides {account}")
         .args(["--", "--config.file=/prometheus.kubernetes.yml"])
         .read()?;
+
     let query = "/api/v1/namespaces/monitoring/pods/prometheus:9090/proxy/api/v1/query?query=health_node_info";
     for pod in app.pods()? {
         eventually(|| {
@@ -223,6 +237,7 @@ fn prometheus(sh: &Shell) -> Result<()> {
             Ok(())
         })?;
     }
+
     let log = cmd!(sh, "kubectl -n monitoring logs prometheus").read()?;
     ensure!(!log.contains("level=error"), "{log}");
     Ok(())

@@ -215,11 +215,13 @@ impl KeyValueCheck {
         let store = &self.store;
         let key = self.key();
         let token = token::generate();
+
         // Set before the put, because this future may be dropped during it.
         *lock(&self.leftover) = Some(key.clone());
         let sent = clock::instant();
         let putting = store.put(&key, token.as_bytes());
         deadline.limit(RoundTripStep::Put, putting).await?;
+
         let put = clock::instant();
         let pause = (self.propagation / READS).clamp(MIN_PAUSE, MAX_PAUSE);
         loop {
@@ -234,6 +236,7 @@ impl KeyValueCheck {
                 Some(_) => return Err(RoundTripError::Changed),
                 None => {}
             }
+
             let since = now.saturating_duration_since(put);
             if since >= self.propagation {
                 return Err(RoundTripError::Timeout(
@@ -273,6 +276,7 @@ impl Check for KeyValueCheck {
         let started = clock::instant();
         let deadline = Deadline::new(started, cx, DELETE_TIME_DIVISOR);
         let end = Deadline::new(started, cx, clock::ONE_TWENTIETH);
+
         let mut reads = 0;
         let earlier_key = self.delete(deadline, true).await;
         let has_new_key = earlier_key.is_ok();
@@ -280,12 +284,14 @@ impl Check for KeyValueCheck {
             Ok(()) => self.round_trip(deadline, &mut reads).await,
             Err(failure) => Err(failure),
         };
+
         if result.as_ref().is_err_and(RoundTripError::is_of_client)
             && timeout_at(end.at.into(), self.store.is_busy()).await == Ok(true)
         {
             return Outcome::degraded("the store responds, but the pool has no free connection")
                 .detail("result", "busy");
         }
+
         // A put without an answer may still take effect, so the next run deletes the key again.
         let is_put = !matches!(
             result,
@@ -297,6 +303,7 @@ impl Check for KeyValueCheck {
         } else {
             None
         };
+
         let outcome = self.outcome(&result, delete_error.is_none());
         let latency = result.as_ref().ok().copied();
         // The error of the round trip matters more than that of the deletion.

@@ -126,12 +126,14 @@ impl CertificateCheck {
             None => endpoint.host().to_owned(),
         };
         let name = ServerName::try_from(name).map_err(io::Error::other)?;
+
         let (stream, remote) = connect(&self.resolver, &endpoint, |_| {}, deadline).await?;
         let mut session = timeout_at(deadline.into(), connector.connect(name, stream))
             .await
             .map_err(|_| timed_out("the TLS handshake timed out"))??;
         // Some servers log connections that are closed without `close_notify`.
         let _ = timeout_at(deadline.into(), session.shutdown()).await;
+
         let presented = session.get_ref().1.peer_certificates().unwrap_or_default();
         Ok((presented.to_vec(), remote))
     }
@@ -155,6 +157,7 @@ impl CertificateCheck {
         let subject = &certificate.subject;
         let days = days_between(now, certificate.not_after);
         let (mut status, threshold) = self.limits.judge(days);
+
         let validity = if unix_time(now) < certificate.not_before {
             status = Status::Unhealthy;
             let begin = date(certificate.not_before).unwrap_or_default();
@@ -166,6 +169,7 @@ impl CertificateCheck {
         } else {
             format!("is valid for {days} days, limit {threshold}")
         };
+
         let mut message = if certificate.is_leaf {
             format!("{label} {validity}")
         } else {
@@ -175,6 +179,7 @@ impl CertificateCheck {
             status = status.max(Status::Degraded);
             message += ", and is not verified";
         }
+
         Outcome::new(status, message)
             .detail("days_left", days)
             .detail_if_known("not_after", date(certificate.not_after))
@@ -203,6 +208,7 @@ impl Check for CertificateCheck {
             Err(error) => return self.failure(&error, deadline).await,
         };
         let latency = clock::since_ms(begin);
+
         let now = clock::wall();
         let first = match self.tls.roots() {
             Some(roots) => chain::first_to_expire(&presented, roots, now),
@@ -259,6 +265,7 @@ mod tests {
         let strict = CertificateCheck::new("10.0.0.1:443");
         let strict = strict.server_name("x.example").lower_limits(90.0, 30.0);
         let loose = CertificateCheck::new("x.example:443").tls(Tls::not_verified());
+
         for (check, days, status, message) in [
             (
                 &check,
@@ -302,6 +309,7 @@ mod tests {
             assert_eq!((outcome.status(), outcome.message()), (status, message));
             assert_eq!(outcome.details()["not_after"], "2031-02-03T00:00:00Z");
         }
+
         let (certificate, now) = certificate_for(0);
         let outcome = check.outcome(&certificate, now + Duration::from_secs(36 * 3_600));
         assert_eq!(
@@ -314,6 +322,7 @@ mod tests {
     #[test]
     fn an_authority_that_expires_first_is_named() {
         let check = CertificateCheck::new("x.example:443");
+
         for (days, status, message) in [
             (
                 30,

@@ -49,6 +49,7 @@ impl Expectation {
         if !self.statuses.contains(&response.status.as_u16()) {
             return Some(format!("expected {}", ranges(&self.statuses)));
         }
+
         let missing = self
             .headers
             .iter()
@@ -56,6 +57,7 @@ impl Expectation {
         if let Some((name, _)) = missing {
             return Some(format!("without the expected header `{name}`"));
         }
+
         let body = &response.body;
         let length = response.body.len();
         if self.body.iter().all(|text| contains(body, text)) {
@@ -123,6 +125,7 @@ mod tests {
             is_truncated: true,
             ..response(200, body)
         };
+
         for (expectation, response, mismatch) in [
             (&any, response(200, ""), ""),
             (&any, response(500, ""), ", expected 200 to 299"),

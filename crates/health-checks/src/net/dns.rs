@@ -87,6 +87,7 @@ impl DnsCheck {
             .iter()
             .find(|address| !answers.contains(address));
         let (status, limit) = self.limits.judge(to_f64(count as u64));
+
         let outcome = if let Some(missing) = missing {
             Outcome::unhealthy(format!(
                 "{missing} is not among the {count} addresses of {name}"
@@ -97,6 +98,7 @@ impl DnsCheck {
             let message = format!("{name} has {count} addresses; at least {limit} are required");
             Outcome::new(status, message)
         };
+
         let shown = answers.iter().take(MAX_SHOWN).map(ToString::to_string);
         outcome
             .detail("answer_count", count)
@@ -111,6 +113,7 @@ impl Check for DnsCheck {
             Ok(name) => name,
             Err(problem) => return Outcome::unhealthy(problem.clone()),
         };
+
         let begin = clock::instant();
         match resolve(&self.resolver, name, ANY_PORT, deadline(cx)).await {
             Ok(addresses) => {
@@ -150,6 +153,7 @@ mod tests {
         let address = |last: u8| IpAddr::from([10, 0, 0, last]);
         let check = DnsCheck::new("db.internal");
         let check = check.lower_limits(3, 2).expect_address(address(1));
+
         for (answers, status, message) in [
             (&[1, 2, 3][..], Healthy, "db.internal resolves"),
             (
@@ -172,6 +176,7 @@ mod tests {
             let outcome = check.outcome("db.internal", &answers);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
         }
+
         assert!(problem(DnsCheck::new("db").lower_limits(1, 2)).is_some());
         for name in ["", "a b", "10.0.0.1", "::1", "dns://me:hunter2@host"] {
             let refused = problem(DnsCheck::new(name)).unwrap();

@@ -207,6 +207,7 @@ impl RateCheck {
             }
             _ => self.too_few(samples, errors),
         };
+
         Outcome::new(status, message)
             .detail("samples", samples)
             .detail("errors", errors)
@@ -352,6 +353,7 @@ mod tests {
         let usual = RateCheck::new();
         let any = RateCheck::new().min_samples(1);
         let never = RateCheck::new().limits(1.0, 1.0);
+
         for (check, samples, errors, latency, status) in [
             (&usual, 1000, 0, 10, Healthy),
             (&usual, 1000, 9, 10, Healthy),
@@ -402,6 +404,7 @@ mod tests {
             let outcome = outcome(&RateCheck::new(), samples, errors, 10);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
         }
+
         let nothing = outcome(&RateCheck::new(), 0, 0, 0);
         for key in ["error_rate", "p50_ms", "p99_ms"] {
             assert!(!nothing.details().contains_key(key), "{key}");
@@ -427,6 +430,7 @@ mod tests {
         let ms = Duration::from_millis;
         let secs = Duration::from_secs;
         let check = RateCheck::new;
+
         for refused in [
             RateCheck::with_window(ms(999)),
             RateCheck::with_window(Duration::MAX),
@@ -445,6 +449,7 @@ mod tests {
             let refused = problem(refused).unwrap();
             assert!(refused.contains("`rate`"), "{refused}");
         }
+
         assert!(problem(RateCheck::with_window(secs(1))).is_none());
         assert!(problem(check().response_time_limits(1.0, ms(1), ms(1))).is_none());
     }

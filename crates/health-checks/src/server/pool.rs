@@ -66,6 +66,7 @@ pub(super) async fn diagnose<T>(
             login.as_mut().await;
         }
     };
+
     let result = match select(Box::pin(queries), pin!(login_when_late)).await {
         Either::Left((result, _)) => result,
         Either::Right(((), queries)) => queries.await,
@@ -74,6 +75,7 @@ pub(super) async fn diagnose<T>(
         Ok(response) => return Ok(response),
         Err(error) => error,
     };
+
     match error.kind() {
         _ if !pool.has_connections() => return Err(Failure::Other(error)),
         ErrorKind::TooManyConnections => return Err(Failure::PoolFull(error)),
@@ -82,6 +84,7 @@ pub(super) async fn diagnose<T>(
         ErrorKind::TimedOut(Stage::Connect) if clock::instant() >= deadline => {}
         _ => return Err(Failure::Other(error)),
     }
+
     login.as_mut().await;
     let error = match login.take_output().flatten() {
         Some(Ok(())) => ServerError::new(ErrorKind::TimedOut(Stage::Pool)),
@@ -156,6 +159,7 @@ mod tests {
     async fn a_pool_is_full_only_if_it_has_connections_and_the_server_responds() {
         use ErrorKind::{Credentials, Refused, TimedOut, TooManyConnections as Limit};
         use Stage::{Connect, Pool, Query};
+
         // The queries fail after some seconds. The deadline is at 6 s. `None` is a full pool.
         for (seconds, error, server, expected, ends_at) in [
             (6, TimedOut(Pool), "responds", None, 6),
@@ -195,6 +199,7 @@ mod tests {
                 Err::<(), _>(ServerError::new(error.clone()))
             };
             let deadline = start + Duration::from_secs(6);
+
             let found = match diagnose(&Server(server), deadline, queries)
                 .await
                 .unwrap_err()

@@ -105,6 +105,7 @@ impl CpuUsageCheck {
                 return Outcome::degraded(format!("CPU usage cannot be measured: {error}"));
             }
         };
+
         let used = usage.fraction();
         let (status, limit) = StatusLimits::rising(self.degraded, self.unhealthy).judge(used);
         let used = percent(used);
@@ -265,6 +266,7 @@ mod tests {
     fn usage_is_measured_over_at_least_a_second() {
         let start = clock::instant();
         let mut meter = Meter::default();
+
         for (at_ms, cpu_ms, cores, used_percent) in [
             // The CPU time before the first run does not count.
             (0, 7000, 0.5, None),
@@ -299,6 +301,7 @@ mod tests {
     fn limits_and_their_messages() {
         let usual = CpuUsageCheck::new();
         let strict = CpuUsageCheck::new().limits(0.5, 1.0);
+
         for (check, used_cores, cores, status, message) in [
             (&usual, 0.0, 4.0, Healthy, "0 % of 4 cores used, limit 90 %"),
             (

@@ -163,6 +163,7 @@ impl DiskCheck {
                 "its file system was unmounted or replaced",
             ));
         }
+
         if history.mount.is_none()
             || mount
                 .as_ref()
@@ -170,12 +171,14 @@ impl DiskCheck {
         {
             history.mount.clone_from(&mount);
         }
+
         let space = space?;
         if self.mount_point_required
             && mount.is_some_and(|mount| self.path.canonicalize().ok() != Some(mount.point))
         {
             return Err(io::Error::other("no file system is mounted here"));
         }
+
         let error = write_error(&self.path, self.writes_required);
         let is_read_only =
             error.as_ref().map(io::Error::kind) == Some(io::ErrorKind::ReadOnlyFilesystem);
@@ -194,6 +197,7 @@ impl DiskCheck {
             Ok(measured) => measured,
             Err(error) => return Outcome::unhealthy(format!("disk {disk}: {error}")),
         };
+
         let used = space.used_fraction();
         let (mut status, mut text) = usage(used, self.limits);
         let mut outcome = Outcome::healthy()
@@ -201,6 +205,7 @@ impl DiskCheck {
             .detail("total_bytes", space.total_bytes)
             .detail("used_bytes", space.used_bytes)
             .detail("available_bytes", space.available_bytes);
+
         if let Some(Inodes { total, available }) = space.inodes
             && let Some(limits) = self.inode_limits
         {
@@ -215,6 +220,7 @@ impl DiskCheck {
                 .detail("total_inodes", total)
                 .detail("available_inodes", available);
         }
+
         match access {
             Access::ReadOnly => {
                 outcome.with_message(format!("disk {disk} is read-only, as it was at the start"))
@@ -284,6 +290,7 @@ mod tests {
         let usual = DiskCheck::new("/");
         let same = usual.clone().limits(0.5, 0.5);
         let full = usual.clone().limits(1.0, 1.0);
+
         for (check, used, status) in [
             (&usual, 0.0, Healthy),
             (&usual, 0.849_999, Healthy),
@@ -303,6 +310,7 @@ mod tests {
     #[test]
     fn messages() {
         let check = DiskCheck::new("/var");
+
         for (total, available, status, message) in [
             (
                 1000,
@@ -345,6 +353,7 @@ mod tests {
             assert_eq!(outcome.details()["total_bytes"], total);
             assert_eq!(outcome.details()["available_bytes"], available);
         }
+
         let outcome = check.outcome(Ok(writable(space(1000, 66))));
         assert_eq!(outcome.details()["used_percent"], 93.4);
     }
@@ -368,6 +377,7 @@ mod tests {
         let usual = DiskCheck::new("/var");
         let early = usual.clone().inode_limits(0.1, 0.2);
         let without = usual.clone().without_inodes();
+
         for (check, available_percent, inodes, status, message) in [
             (
                 &usual,
@@ -436,6 +446,7 @@ mod tests {
                 inodes,
                 ..space(100, available_percent)
             };
+
             let outcome = check.outcome(Ok(writable(space)));
             assert_eq!((outcome.status(), outcome.message()), (status, message));
             let shown = inodes.is_some() && check.inode_limits.is_some();
@@ -448,6 +459,7 @@ mod tests {
         use io::ErrorKind::{Other, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
         let disk = DiskCheck::new("/data");
         let quoted = "disk /data refuses writes: the words of the system";
+
         for (kind, available, message) in [
             (ReadOnlyFilesystem, 500, quoted),
             (ReadOnlyFilesystem, 0, quoted),
@@ -479,6 +491,7 @@ mod tests {
         // The machine's disk may be nearly full.
         let check = DiskCheck::new(directory.path()).limits(1.0, 1.0);
         let monitored = Monitored::start(check.without_inodes());
+
         let state = monitored.run_now().await;
         assert!(state.is_healthy(), "{state:?}");
         let bytes = |name: &str| state.details().unwrap()[name].as_u64().unwrap();

@@ -99,6 +99,7 @@ impl NtpDriftCheck {
                 }
             }
         }
+
         let mut outcome = if answers.len() * 2 > servers {
             self.judge(&answers)
         } else {
@@ -108,6 +109,7 @@ impl NtpDriftCheck {
                 failed.join(", ")
             ))
         };
+
         outcome = outcome
             .detail("servers", servers)
             .detail("answers", answers.len());
@@ -144,6 +146,7 @@ impl NtpDriftCheck {
             (Status::Unhealthy, _) if at_best != Status::Unhealthy => (Status::Degraded, tolerance),
             measured => measured,
         };
+
         let side = if median > 0.0 { "behind" } else { "ahead of" };
         let drift = HumanDuration::from_millis(median.abs());
         let limit = HumanDuration::from_millis(limit);
@@ -209,6 +212,7 @@ impl Check for NtpDriftCheck {
             Ok(servers) => servers,
             Err(problem) => return Outcome::unhealthy(problem.clone()),
         };
+
         let deadline = clock::shortly_before(clock::instant(), cx.deadline(), RESERVE);
         let results = join_all(servers.iter().map(|server| server.query(deadline))).await;
         let names = servers.iter().map(|server| server.name.as_str());
@@ -255,6 +259,7 @@ impl NtpServer {
         if paused.is_some_and(|end| clock::instant() < end) {
             return Err(SntpError::Paused);
         }
+
         let result = sntp::query(&self.endpoint, &self.resolver, deadline).await;
         let pause = match result {
             Err(SntpError::TooManyRequests) => Some(Duration::from_secs(3600)),
@@ -367,6 +372,7 @@ mod tests {
             let endpoint = server.endpoint;
             assert_eq!((endpoint.host(), endpoint.port()), (host, port), "{text}");
         }
+
         let refused = problem(NtpDriftCheck::new(["a", "ntp://me:hunter2@host"])).unwrap();
         assert!(
             refused.contains("server 2") && !refused.contains("hunter2"),

@@ -78,6 +78,7 @@ pub(super) async fn query(
     .await
     .map_err(|_| SntpError::Name(io::ErrorKind::TimedOut.into()))?
     .map_err(SntpError::Name)?;
+
     let mut result = Err(SntpError::Name(io::ErrorKind::NotFound.into()));
     for (address, left) in addresses.iter().zip((1..=MAX_ADDRESSES).rev()) {
         // An address that does not answer leaves time for the next.
@@ -99,11 +100,13 @@ async fn query_address(address: SocketAddr, deadline: Instant) -> Result<ClockSa
     let socket = connect(address).await.map_err(SntpError::Unreachable)?;
     // Sent instead of the client's time, which another host could guess.
     let cookie = getrandom::u64().map_err(|error| SntpError::Unreachable(error.into()))?;
+
     let wall = clock::wall();
     let begin = clock::instant();
     let result = socket.send(&request(cookie)).await;
     result.map_err(SntpError::Unreachable)?;
     let sent = Timestamp::from_system_time(wall);
+
     let mut timeout = SntpError::Timeout;
     loop {
         let mut datagram = [0; LENGTH];
@@ -111,6 +114,7 @@ async fn query_address(address: SocketAddr, deadline: Instant) -> Result<ClockSa
             return Err(timeout);
         };
         let length = received.map_err(SntpError::Unreachable)?;
+
         // Measured by the monotonic clock, because the wall clock may be set during the query.
         let now = wall + clock::instant().saturating_duration_since(begin);
         let answer = if length == LENGTH {
@@ -194,6 +198,7 @@ fn read(
     if read_uint(&packet[24..32]) != cookie || mode != SERVER_MODE || !(3..=4).contains(&version) {
         return Err(SntpError::UnrelatedPacket);
     }
+
     let stratum = packet[1];
     if stratum == 0 {
         return Err(match &packet[12..16] {
@@ -202,22 +207,26 @@ fn read(
             _ => SntpError::Unsynchronized,
         });
     }
+
     let receive = Timestamp(read_uint(&packet[32..40]));
     let transmit = Timestamp(read_uint(&packet[40..48]));
     if leap == ALARM || stratum >= UNSYNCHRONIZED || receive.0 == 0 || transmit.0 == 0 {
         return Err(SntpError::Unsynchronized);
     }
+
     let root_delay_ms = read_short_ms(&packet[4..8]);
     let root_dispersion_ms = read_short_ms(&packet[8..12]);
     let distance_ms = root_delay_ms / 2.0 + root_dispersion_ms;
     if distance_ms >= MAX_DISTANCE_MS {
         return Err(SntpError::Inaccurate);
     }
+
     let taken_ms = transmit.ms_since(receive);
     let round_trip_ms = received.ms_since(sent) - taken_ms;
     if taken_ms < 0.0 || round_trip_ms < -CLOCK_RESOLUTION_MS {
         return Err(SntpError::Contradictory);
     }
+
     Ok(ClockSample {
         offset_ms: f64::midpoint(receive.ms_since(sent), transmit.ms_since(received)),
         uncertainty_ms: round_trip_ms.max(0.0) / 2.0 + distance_ms,
@@ -283,6 +292,7 @@ mod tests {
         };
         let mut forged_kiss = kiss(b"DENY");
         forged_kiss[24] ^= 1;
+
         for (what, packet, refused) in [
             ("wrong origin", bytes(24, &[0; 8]), "UnrelatedPacket"),
             ("a forged kiss code", forged_kiss, "UnrelatedPacket"),

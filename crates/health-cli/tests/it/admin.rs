@@ -34,12 +34,14 @@ impl Node {
             .maintenance_file(directory.path().join("down"))
             .build();
         health.start().unwrap();
+
         let url = format!("unix:{}/socket", directory.path().display());
         let node = Self {
             health,
             url,
             directory,
         };
+
         for name in ROLES.iter().chain(&["wrong"]) {
             node.write(name, &format!("secret-token-of-{name}\n"));
         }
@@ -49,6 +51,7 @@ impl Node {
                 .map(|role| format!("the-{role} {role} secret-token-of-{role}"))
                 .join("\n"),
         );
+
         node.server().serve(&node.url).unwrap().detach();
         node
     }
@@ -71,6 +74,7 @@ impl Node {
         if !token.is_empty() {
             command.args(["--token-file", token]);
         }
+
         let output = command.output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(
@@ -117,6 +121,7 @@ async fn pair<S: Store>(store: impl AsyncFn() -> S) -> [Node; 2] {
         until("a leader", || cluster.state().leader.is_some());
         clusters.push(cluster);
     }
+
     until("a leader and two ready members", || {
         clusters.iter().map(Cluster::state).all(|state| {
             state.leader.is_some()
@@ -141,6 +146,7 @@ fn operate([a, b]: &[Node; 2]) {
         0,
         r#""maintenance": "disk""#,
     );
+
     b.expect(
         "operator",
         "maintenance on URL --member a",
@@ -148,8 +154,10 @@ fn operate([a, b]: &[Node; 2]) {
         "no ready member",
     );
     b.expect("operator", "maintenance on URL --member c", 1, "unknown");
+
     b.expect("operator", "maintenance off URL", 0, "yes");
     b.expect("operator", "step-down URL", 0, "LEADER");
+
     b.expect("viewer", "audit show URL", 0, r#"reason="disk""#);
     a.expect("viewer", "audit verify URL", 0, "intact");
 }
@@ -158,6 +166,7 @@ fn operate([a, b]: &[Node; 2]) {
 async fn each_command_requires_its_role() {
     let store = MemoryStore::new();
     let [a, _b] = pair(async || store.clone()).await;
+
     for (line, required) in [
         ("members URL", 0),
         ("audit show URL", 0),
@@ -185,6 +194,7 @@ async fn each_command_requires_its_role() {
             a.expect(role, line, code, part);
         }
     }
+
     let log = a.expect("viewer", "audit show URL", 0, "the-viewer");
     assert_eq!(log.matches("`maintenance` requires").count(), 1, "{log}");
 }
@@ -193,6 +203,7 @@ async fn each_command_requires_its_role() {
 async fn the_page_names_the_subject_of_an_action_and_never_quotes_a_document() {
     let store = MemoryStore::new();
     let [a, b] = pair(async || store.clone()).await;
+
     a.write("document", r#""hunter2""#);
     a.expect("admin", "config set URL limit document", 1, "hunter2");
     a.expect("operator", "maintenance on URL --member b", 0, "");
@@ -208,10 +219,12 @@ async fn the_page_names_the_subject_of_an_action_and_never_quotes_a_document() {
                 .any(|row| row.starts_with(expected))
         });
     }
+
     for node in [&a, &b] {
         let sections = format!("{:?}", extension_sections(&node.health));
         assert!(!sections.contains("hunter2"), "{sections}");
     }
+
     a.expect("viewer", "audit show URL", 0, "hunter2");
     a.expect("viewer", "audit verify URL", 0, "intact");
 }
@@ -226,6 +239,7 @@ async fn a_watched_change_exits_with_its_verdict() {
         0,
         "passed",
     );
+
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let line = "config set URL limit document --watch 10m --threshold 0";
@@ -274,6 +288,7 @@ async fn commands_work_on_etcd() {
             .args(["--listen-peer-urls", &url(free_port())]);
         etcd
     });
+
     operate(
         &pair(async || health_etcd::EtcdStore::connect(&url(server.port), "shop").unwrap()).await,
     );
@@ -292,12 +307,14 @@ async fn on_postgres_an_outage_is_recorded_afterwards_and_an_edit_is_detected() 
         .unwrap();
     a.expect("operator", "maintenance on URL", 1, "--force");
     assert!(a.is_ready());
+
     a.expect(
         "operator",
         "maintenance on URL --force --reason outage",
         0,
         "outage",
     );
+
     sql.batch_execute("COMMIT").await.unwrap();
     a.expect(
         "viewer",
@@ -307,6 +324,7 @@ async fn on_postgres_an_outage_is_recorded_afterwards_and_an_edit_is_detected() 
     );
 
     a.expect("viewer", "audit verify URL --head 999:00", 1, "cut off");
+
     let edit = "UPDATE health_cluster SET version = version + 1, \
         value = convert_to(replace(convert_from(value, 'UTF8'), 'disk', 'fan'), 'UTF8') WHERE key LIKE 'audit/%'";
     sql.batch_execute(edit).await.unwrap();
@@ -319,9 +337,11 @@ async fn maintenance_works_without_a_cluster_and_does_not_override_the_file() {
     let node = Node::new("a");
     node.expect("admin", "maintenance on URL --member b", 1, "other members");
     node.expect("admin", "maintenance off URL --for 1s", 2, "--for");
+
     node.expect("admin", "maintenance on URL", 0, "operator");
     assert!(!node.is_ready());
     node.expect("admin", "maintenance off URL", 0, "yes");
+
     node.write("down", "");
     until("maintenance", || !node.is_ready());
     node.expect("admin", "maintenance off URL", 1, "maintenance file");
@@ -333,6 +353,7 @@ async fn a_rotation_applies_at_once_despite_a_malformed_line() {
     node.write("operators", "typo\nann admin secret-token-of-wrong");
     node.expect("admin", "maintenance on URL", 1, "token");
     node.expect("wrong", "maintenance on URL", 0, "");
+
     node.write("operators", "");
     node.expect("wrong", "maintenance on URL", 1, "token");
 }
@@ -371,12 +392,14 @@ async fn viewers_take_turns() {
 async fn a_command_outlives_its_client() {
     let store = MemoryStore::new();
     let [a, b] = pair(async || store.clone()).await;
+
     let mut client =
         std::os::unix::net::UnixStream::connect(a.directory.path().join("socket")).unwrap();
     let request = "POST /commands/maintenance HTTP/1.1\r\nauthorization: Bearer secret-token-of-admin\r\n\
         content-length: 24\r\n\r\n{\"on\":true,\"member\":\"b\"}";
     std::io::Write::write_all(&mut client, request.as_bytes()).unwrap();
     drop(client);
+
     until("the result", || {
         a.expect("viewer", "audit show URL", 0, "").contains("done")
     });
@@ -390,9 +413,11 @@ async fn tokens_cross_the_network_only_with_verified_tls() {
         node.server().serve("0.0.0.0:0"),
         Err(AdminError::NeedsTls(_))
     ));
+
     let error = node.server().tls("", "").serve("localhost:0").unwrap_err();
     assert!(matches!(error, AdminError::Tls(_)));
     assert_eq!(format!("{error:?}"), error.to_string());
+
     let identity = authority.issue("localhost", 30);
     let server = node.server().tls(&identity.certificate, &identity.key);
     let server = server.serve("localhost:0").unwrap();
@@ -401,6 +426,7 @@ async fn tokens_cross_the_network_only_with_verified_tls() {
         server.local_addr().tcp().unwrap().port()
     );
     node.write("ca", &authority.root);
+
     node.expect("admin", "maintenance on URL", 1, "certificate");
     node.expect("admin", "maintenance on URL --ca-file ca", 0, "");
     node.expect("admin", "maintenance off URL --insecure", 0, "");

@@ -76,6 +76,7 @@ impl AuditKey {
             result,
             summary,
         } = &entry.action;
+
         let number = entry.number;
         let previous = &entry.previous;
         // An array, because the order of an object's fields depends on the features of `serde_json`.
@@ -127,6 +128,7 @@ pub(super) fn append(
         next_in(*segment, entries).unwrap_or((segment + 1) * SEGMENT_LENGTH + 1)
     });
     let segment = segment_of(next);
+
     for (number, action) in (next..=(segment + 1) * SEGMENT_LENGTH).zip(actions) {
         let last = segments.values().flatten().next_back();
         let previous = last.map(|entry| entry.mac.clone()).unwrap_or_default();
@@ -166,12 +168,14 @@ fn verify_chain(segments: &Segments, keys: &[AuditKey]) -> Result<(), String> {
     let oldest = oldest_retained(segments);
     let mut number = oldest * SEGMENT_LENGTH + 1;
     let mut previous = None;
+
     for (segment, entries) in segments.range(oldest..) {
         if entries.is_empty() {
             return Err(format!(
                 "entry {number} was removed, or its record is unreadable"
             ));
         }
+
         for entry in entries {
             if entry.key(keys).is_some_and(|key| !key.has_signed(entry)) {
                 return Err(format!("entry {number} was changed"));
@@ -187,6 +191,7 @@ fn verify_chain(segments: &Segments, keys: &[AuditKey]) -> Result<(), String> {
                     "entry {number} does not follow the entry before; one of them was replaced"
                 ));
             }
+
             previous = Some(&entry.mac);
             number += 1;
         }
@@ -203,6 +208,7 @@ fn describe_unverifiable(entries: &[&Entry], keys: &[AuditKey]) -> Option<String
     let first = unknown.first()?.number;
     let last = unknown.last()?.number;
     let members: BTreeSet<_> = unknown.iter().map(|entry| &*entry.action.member).collect();
+
     Some(format!(
         "{} of {} entries, from {first} to {last}, cannot be verified: they were changed, or written with a \
          different audit key (by `{}`)",
@@ -218,6 +224,7 @@ fn verify_heads(entries: &[&Entry], heads: &str) -> Result<(), String> {
     let first = entries.first().map_or(1, |first| first.number);
     let next = entries.last().map_or(1, |last| last.number + 1);
     let mut result = Err("no head names a retained entry; supply the latest heads".to_owned());
+
     for head in heads.split_whitespace() {
         let number = head
             .split_once(':')
@@ -249,6 +256,7 @@ mod tests {
             "result": "done", "key_id": "ab", "previous": "cd", "mac": "ef",
         }]);
         crate::tests::golden::assert_readable::<Vec<Entry>>(&segment, &["/0"]);
+
         segment[0]["summary"] =
             json!({"action": "step-down", "subject": "the leader", "outcome": "done"});
         crate::tests::golden::assert_readable::<Vec<Entry>>(&segment, &["/0", "/0/summary"]);
@@ -268,12 +276,14 @@ mod tests {
         fn at(log: &mut Segments, segment: u64) -> &mut Vec<Entry> {
             log.entry(segment).or_default()
         }
+
         let intact = log(1110);
         let keys = [AuditKey::new(b"key")];
         let entries = verify(&intact, &keys, None).unwrap();
         assert_eq!((entries[0].number, entries.len()), (101, 1010));
         let head = entries[1009].head();
         assert!(verify(&intact, &keys, Some(&head)).is_ok());
+
         let cases: [(Edit, &str); 12] = [
             (
                 |log| at(log, 2)[0].action.summary.outcome.push('x'),
@@ -327,6 +337,7 @@ mod tests {
         let keys = [b"key", b"new"].map(|secret| AuditKey::new(secret));
         append(&mut log, vec![Action::default(); 2], &keys[1]);
         assert!(verify(&log, &keys, None).is_ok());
+
         let unverifiable = "3 of 5 entries, from 1 to 3, cannot be verified";
         let error = verify(&log, &keys[1..], None).unwrap_err();
         assert!(error.starts_with(unverifiable), "{error}");
@@ -345,6 +356,7 @@ mod tests {
         let keys = [AuditKey::new(b"key")];
         let error = verify(&Segments::new(), &keys, Some("1:00")).unwrap_err();
         assert!(error.starts_with("entry 1 was removed"), "{error}");
+
         let latest = log[&22][9].head();
         for (heads, expected) in [
             (format!("100:00\n{latest}"), None),

@@ -102,6 +102,7 @@ async fn maintenance(shared: Arc<Shared>, request: MaintenanceRequest) -> Result
         let line = shared.context.redaction.line(text);
         line.chars().take(256).collect()
     });
+
     if request.force && name == shared.me.name {
         let version = reconciler::force(&shared, reason, request.for_ms);
         if shared.lock().store_failure.is_none() {
@@ -113,6 +114,7 @@ async fn maintenance(shared: Arc<Shared>, request: MaintenanceRequest) -> Result
         }
         return describe(&shared.member(), request.on);
     }
+
     let desired = change(&shared, |desired, members| {
         if !desired.maintenance.contains_key(name)
             && !members.iter().any(|member| member.id == name)
@@ -129,6 +131,7 @@ async fn maintenance(shared: Arc<Shared>, request: MaintenanceRequest) -> Result
         Ok(())
     });
     let version = desired.await?.maintenance_of(name).version;
+
     match wait_for_heartbeat(&shared, name, version).await {
         Some(heartbeat) if heartbeat.notices.maintenance == version => {
             describe(&heartbeat.member, request.on)
@@ -162,6 +165,7 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
         .map_err(store_failed)?
         .and_then(|(_, lease)| Some((lease.leader?.name, lease.epoch)))
         .ok_or("the cluster has no leader at the moment")?;
+
     change(&shared, |desired, members| {
         // A job that the successor lacks would stop running.
         let leading = members.iter().filter(|member| member.id == leader);
@@ -177,6 +181,7 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
         Ok(())
     })
     .await?;
+
     let successor = poll(&shared, || async {
         shared.lock().leader().filter(|(_, later)| *later > epoch)
     });
@@ -221,6 +226,7 @@ async fn try_change(
     let (version, mut desired) = stored.map_err(store_failed)?;
     edit(&mut desired, &read_members(shared).await?)?;
     desired.revise(announced);
+
     let before = may_be_stored.swap(true, Ordering::Relaxed);
     let written = store.put(keys::DESIRED, version.as_ref(), &desired);
     match written.await {
@@ -244,6 +250,7 @@ async fn try_change(
 async fn read_members(shared: &Shared) -> Result<Vec<Member>, String> {
     let heartbeats = store(shared).list(keys::MEMBERS).await;
     let heartbeats: Vec<Heartbeat> = heartbeats.map_err(store_failed)?;
+
     let me = shared.member();
     let now = shared.clock.now();
     let state = shared.lock();
@@ -268,6 +275,7 @@ async fn wait_for_heartbeat(shared: &Shared, name: &str, version: u64) -> Option
         })
     })
     .await?;
+
     let member_list = &mut shared.lock().member_list;
     member_list.observe_peer(heartbeat.clone(), shared.clock.now());
     Some(heartbeat)
@@ -281,6 +289,7 @@ async fn poll<T, F: Future<Output = Option<T>>>(
 ) -> Option<T> {
     let interval = shared.lock().member_list.longest_interval();
     let limit = (interval * 4 + shared.timings.lease * 2).max(Duration::from_secs(5));
+
     let repeat = async {
         loop {
             if let Some(result) = attempt().await {

@@ -31,6 +31,7 @@ pub(crate) async fn restore(shared: &Shared, health: &Health) -> Result<(), Erro
     let _reporter =
         health.register_reporter(forbid_restart(ReporterSpec::new(JOIN_CHECK).critical()))?;
     scopeguard::defer!(drop(health.unregister(JOIN_CHECK)));
+
     let interval = shared.timings.interval;
     let limit = shared.timings.lease.min(interval * JOIN_INTERVALS);
     let attempts = async {
@@ -48,10 +49,12 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut next_poll = shared.clock.now() + period;
     // By name and version, so that a new setting for an absent member gets the whole time.
     let mut gone_since = BTreeMap::<(String, u64), Duration>::new();
+
     loop {
         shared.admin.wake_reconciler.notified().await;
         let now = shared.clock.now();
         expire_maintenance(&shared, now);
+
         let is_stored = shared.admin.applied().is_stored;
         let is_on = shared.admin.applied().maintenance.is_on();
         let is_leader = shared.leadership.epoch().is_some();
@@ -60,11 +63,13 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if is_stored && !is_announced && !is_due {
             continue;
         }
+
         gone_since.retain(|(name, _), _| is_leader && is_gone(&shared, name));
         let expired = gone_since
             .iter()
             .filter(|(_, since)| now > **since + EXPIRY);
         let expired: Vec<_> = expired.map(|(key, _)| key.clone()).collect();
+
         // After a failure, the next exchange causes a retry.
         if let Ok(desired) = synchronize(&shared, &expired).await {
             next_poll = now + period;
@@ -110,6 +115,7 @@ pub(super) async fn synchronize(
     let name = &shared.me.name;
     let announced = announced(shared);
     let own = shared.admin.applied().maintenance.clone();
+
     let store = store(shared);
     let update = store.update(keys::DESIRED, |desired: &mut DesiredState| {
         desired
@@ -121,6 +127,7 @@ pub(super) async fn synchronize(
         }
         desired.clone()
     });
+
     let desired = update.await?;
     apply(shared, &desired, announced);
     Ok(desired)
@@ -134,10 +141,12 @@ pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
     if stored.supersedes(&applied.maintenance) {
         set_maintenance(shared, &mut applied, stored);
     }
+
     if desired.step_down > applied.step_down && desired.step_down == shared.leadership.epoch() {
         applied.step_down = desired.step_down;
         shared.leadership.step_down(StopCause::Planned);
     }
+
     let notices = &mut shared.lock().notices;
     if desired.revision.max(announced) > notices.revision {
         notices.revision = desired.revision.max(announced);
@@ -162,11 +171,13 @@ fn set_maintenance(shared: &Shared, applied: &mut Applied, setting: Maintenance)
         .until_unix_ms
         .map(|until| until.saturating_sub(unix_ms));
     let reason = setting.reason.clone().filter(|_| for_ms != Some(0));
+
     // The node itself ends the maintenance after `for_ms`, even if the store is down by then.
     if let Some(health) = shared.health.upgrade() {
         // The heartbeat shows if a maintenance file keeps the node out of service.
         let _ = MaintenanceRequest::new(reason, for_ms).apply(&health);
     }
+
     // The heartbeats confirm the setting only after it has taken effect.
     shared.lock().notices.maintenance = setting.version;
     shared.context.wake_heartbeats.notify_one();

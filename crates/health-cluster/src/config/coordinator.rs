@@ -89,6 +89,7 @@ impl Coordinator {
         if !has_store {
             return Ok(());
         }
+
         let is_open =
             cached.proposal.is_some() || cached.bake.is_some() || self.unconfirmed.is_some();
         // A former leader may have died before it announced its last write.
@@ -101,6 +102,7 @@ impl Coordinator {
             self.revisions = revisions;
             return Ok(());
         }
+
         let (version, mut document) = records.read().await?;
         self.epoch = epoch;
         self.revisions = revisions;
@@ -112,6 +114,7 @@ impl Coordinator {
         if self.active.0 != document.active.version {
             self.active = (document.active.version, shared.clock.now());
         }
+
         if may_decide(shared, source)
             && let Some(entry) = self.decide(records, &mut document).await?
         {
@@ -150,6 +153,7 @@ impl Coordinator {
             // Collects the votes sooner.
             shared.context.wake_heartbeats.notify_one();
         }
+
         let vote_started = self.vote.as_ref().map(|(_, since)| *since);
         let evidence = Evidence {
             name: records.name,
@@ -159,6 +163,7 @@ impl Coordinator {
             active_for: now.saturating_sub(self.active.1),
             is_recovering: self.recovers_until.is_some_and(|until| now < until),
         };
+
         let version = document.active.version;
         let mut refusal = None;
         let outcome = match document.decide(evidence) {

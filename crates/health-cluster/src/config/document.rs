@@ -176,6 +176,7 @@ impl Document {
                 "version {active} is still being watched; wait for the verdict, or roll back"
             ));
         }
+
         if self.bake.is_some() && !proposal.is_rollback {
             proposal.candidate.note = format!("ends the watch of version {active}");
         }
@@ -258,6 +259,7 @@ impl Document {
             reason: outcome.err().unwrap_or_default(),
             ..Outcome::default()
         });
+
         // Aborted proposals must not displace the outcome that will hold the verdict of the active version.
         let active = Some(self.active.version);
         if self.outcomes.len() > MAX_OUTCOMES
@@ -285,6 +287,7 @@ impl Proposal {
                 "the change cannot be watched, because {failure} already; wait, roll back, or set it without a watch"
             )));
         }
+
         let mut is_accepted = false;
         let mut missing = Vec::new();
         for Process { member, liveness } in evidence.users {
@@ -294,6 +297,7 @@ impl Proposal {
                 Liveness::Late | Liveness::Silent => self.absent.contains(&member.incarnation),
                 Liveness::Gone => true,
             };
+
             let config = member.config.get(evidence.name);
             let vote = config.and_then(|config| config.vote.as_ref());
             let vote = vote.filter(|vote| vote.proposal == self.id);
@@ -309,6 +313,7 @@ impl Proposal {
                 None => missing.push(&member.id),
             }
         }
+
         let reason = match missing.as_slice() {
             [] if is_accepted || self.is_rollback => return Some(Decision::Activate),
             _ if !evidence.is_vote_over => return None,
@@ -364,6 +369,7 @@ mod tests {
                 message: "too low".into(),
             })
         };
+
         for (text, is_vote_over, change, rollback) in [
             ("a:yes b:yes", false, yes(), yes()),
             ("a b:no", false, refused(), refused()),
@@ -455,6 +461,7 @@ mod tests {
             assert_eq!(document.outcome("n"), Some(Err("too low".into())));
             record.pointer_mut(path).unwrap()["later"] = serde_json::json!({"mode": "canary"});
         }
+
         let mut document: Document = serde_json::from_str(&record.to_string()).unwrap();
         document.activate(EVIDENCE);
         let written = serde_json::to_value(&document).unwrap();
@@ -526,6 +533,7 @@ mod tests {
             users: &users("a"),
             ..EVIDENCE
         });
+
         for (text, unix_ms, is_recovering, expected) in [
             ("a", 59, false, None),
             ("a", 60, false, Some(Pass)),
@@ -554,6 +562,7 @@ mod tests {
             let mut document = Document::default();
             document.propose(proposal(1, false)).unwrap();
             document.activate(EVIDENCE);
+
             for number in 0..20 {
                 let id = number.to_string();
                 document
@@ -564,6 +573,7 @@ mod tests {
                     .unwrap();
                 document.abort("too low".into());
             }
+
             assert!(document.outcome("12").is_none() && document.outcome("13").is_some());
             assert_eq!(document.verdict(1), None);
             assert!(
@@ -573,6 +583,7 @@ mod tests {
                     .unwrap_err()
                     .starts_with("no verdict")
             );
+
             document.end_bake(verdict.clone());
             assert_eq!(document.verdict(1), Some(verdict));
         }
@@ -583,6 +594,7 @@ mod tests {
         let mut document = Document::default();
         document.propose(proposal(1, false)).unwrap();
         document.activate(EVIDENCE);
+
         document.roll_back(DocumentVersion::default(), "`db` fails", "a", 9);
         let DocumentVersion {
             version,

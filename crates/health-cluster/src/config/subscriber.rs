@@ -63,6 +63,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
     ) -> Result<(Self, watch::Receiver<Option<T>>), Error> {
         let spec = ReporterSpec::new(check_name(name)).critical();
         let reporter = cluster.health.register_reporter(forbid_restart(spec))?;
+
         let (value, receiver) = watch::channel(None);
         let mut this = Self {
             shared: Arc::clone(&cluster.shared),
@@ -76,6 +77,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             voted_on: None,
             prepared: None,
         };
+
         this.records().publish(|state| state.version = Some(0));
         this.update().await;
         Ok((this, receiver))
@@ -102,6 +104,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
         let Some(document) = self.records().cached() else {
             return;
         };
+
         let id = Some((document.active.version, document.active.at_ms));
         let retries = self
             .retry_at
@@ -114,6 +117,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             let is_retry = std::mem::replace(&mut self.handled, id) == id;
             self.apply(&document.active, is_retry).await;
         }
+
         if self.voted_on.as_ref() != document.pending_id() {
             self.voted_on = document.pending_id().cloned();
             let vote = self.vote(&document).await;
@@ -128,6 +132,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
         let failure = self.shared.lock().store_failure.clone();
         let now = self.shared.clock.now();
         let is_cut_off = failure.is_some_and(|failure| failure.reported_from <= now);
+
         let users = self.records().users();
         let timings = self.shared.timings;
         let mut live = users.iter().filter(|user| user.liveness < Liveness::Silent);
@@ -146,6 +151,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             None => self.validator.parse(text).await.unwrap_or_else(Err),
         };
         self.retry_at = value.is_err().then(|| self.shared.clock.now() + RETRY);
+
         let version = active.version;
         match value {
             Ok(value) => {
@@ -160,6 +166,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
                     Some(_) => Status::Degraded,
                     None => Status::Unhealthy,
                 };
+
                 // The reason may quote the document, so only the log has it.
                 let error = self.shared.context.redaction.line(&reason);
                 let document = &self.name;
@@ -168,6 +175,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
                 if !is_retry && check.is_some_and(|check| check.status() == Some(status).into()) {
                     tracing::warn!(document, version, error, "cannot accept the active version");
                 }
+
                 let message = format!("cannot accept version {version}");
                 self.reporter
                     .report(Outcome::new(status, message).with_error(error));
@@ -184,6 +192,7 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
             Err(_) if proposal.is_rollback => return None,
             result => result.unwrap_or_else(Err),
         };
+
         let refusal = value.as_ref().err().map(|reason| {
             let reason = self.shared.context.redaction.line(reason);
             reason.chars().take(MAX_REFUSAL).collect()
@@ -202,6 +211,7 @@ impl<T> Drop for Subscriber<T> {
         if self.handled.is_none() {
             self.records().publish(|state| state.version = None);
         }
+
         // A node that has left the cluster without a value must stay unready.
         let lacks_value = self.value.borrow().is_none() && !self.value.is_closed();
         if let Some(health) = self.shared.health.upgrade()

@@ -20,6 +20,7 @@ pub(super) async fn run(context: &Context, terms: &TermPublisher, member: impl C
         logged_epoch: None,
         renewal_error: None,
     };
+
     campaign.advance(ElectionEvent::Due).await;
     loop {
         campaign.acquire().await;
@@ -87,6 +88,7 @@ impl<M: Callbacks> Campaign<'_, M> {
         let Some(epoch) = self.epoch() else {
             return;
         };
+
         let leadership = &self.context.leadership;
         leadership.step_down(StopCause::Planned);
         while self.epoch() == Some(epoch) && self.wait_unless(leadership.work_stopped()).await {
@@ -104,6 +106,7 @@ impl<M: Callbacks> Campaign<'_, M> {
             let epoch = self.logged_epoch.take();
             tracing::info!(epoch, "stepped down as the leader");
         }
+
         let event = match stop {
             Stop::StepDown(_) => ElectionEvent::StepDown,
             Stop::Retire | Stop::Leave => ElectionEvent::Retire,
@@ -154,12 +157,14 @@ impl<M: Callbacks> Campaign<'_, M> {
             let now = self.context.clock.now();
             let action = self.election.step(event, now);
             self.publish(now);
+
             let term = self.election.term(now);
             // A leader must have time left for a retry. Other members can wait longer for a slow store.
             let limit = term.map_or(lease / 2, |term| {
                 term.until.saturating_sub(now).min(lease / 4)
             });
             let store = self.context.store.with_timeout(limit);
+
             let result = match action {
                 ElectionAction::Wait(until) => {
                     self.due = until;
@@ -175,6 +180,7 @@ impl<M: Callbacks> Campaign<'_, M> {
                     write.await.map(ElectionEvent::Written)
                 }
             };
+
             event = match result {
                 Ok(event @ ElectionEvent::Written(_)) => {
                     self.renewal_error = None;

@@ -45,6 +45,7 @@ impl<'a> ClusterCheck<'a> {
         let job_problems = jobs
             .iter()
             .filter_map(|(name, job)| Some(format!("the job `{name}` {}", job.problem()?)));
+
         let mut state = self.shared.lock();
         let now = self.shared.clock.now();
         let (leader, epoch) = state.leader().unzip();
@@ -52,11 +53,13 @@ impl<'a> ClusterCheck<'a> {
             self.leader_known_at = now;
             self.failure = None;
         }
+
         let mut faults = state.incidents.faults.iter();
         if self.shared.requires_quorum && faults.any(|fault| fault.check == Incident::QUORUM) {
             // No leader will come to end the failure. The heartbeats still report a store that is down.
             self.failure = None;
         }
+
         let (outcome, faults) = self.outcome(&state, job_problems, now);
         let is_logged = std::mem::replace(&mut self.status, outcome.status()) != outcome.status();
         let last_message = self.reported.as_ref().map(|(message, _)| message.as_str());
@@ -66,6 +69,7 @@ impl<'a> ClusterCheck<'a> {
             state.logged_faults.clear();
         }
         drop(state);
+
         let reported = Some((outcome.message().to_owned(), epoch));
         if self.reported != reported {
             self.reported = reported;
@@ -91,17 +95,20 @@ impl<'a> ClusterCheck<'a> {
                 Outcome::unhealthy(format!("the store is unavailable: {}", failure.message));
             return (outcome.with_error(failure.error.clone()), Vec::new());
         }
+
         let faults = state.incidents.faults.iter();
         let names = faults.clone().map(|fault| fault.check).collect();
         let mut problems: Vec<_> = faults
             .map(|fault| format!("this member {} ({})", fault.message, fault.check))
             .collect();
+
         // A lost lease is waited out for one period, and members that defer to others wait up to three more.
         if now > self.leader_known_at + self.shared.timings.lease * 4 {
             let problem = "there is no leader, although the store is available";
             problems.insert(0, problem.to_owned());
             return (Outcome::unhealthy(problems.join("; ")), names);
         }
+
         problems.extend(state.stability.problem(now));
         problems.extend(job_problems);
         if let Some(refusal) = &state.delete_refusal {
@@ -122,6 +129,7 @@ impl<'a> ClusterCheck<'a> {
                 "cannot reach the member `{name}` ({address}): {error}"
             ));
         }
+
         if problems.is_empty() {
             (Outcome::healthy(), names)
         } else {

@@ -60,6 +60,7 @@ impl Heartbeats {
             self.read(shared, reads_all).await
         }
         .await;
+
         let source = {
             let mut state = shared.lock();
             state.store_failure = result
@@ -75,6 +76,7 @@ impl Heartbeats {
             }
             source
         };
+
         let mut summary = None;
         let mut delete_refusal = None;
         if let Some(epoch) = shared.leadership.epoch()
@@ -87,6 +89,7 @@ impl Heartbeats {
                 delete_refusal = Some(error.to_string());
             }
         }
+
         shared.lock().delete_refusal = delete_refusal;
         if std::mem::replace(&mut shared.lock().summary, summary) != summary {
             shared.context.wake_election.notify_one();
@@ -122,6 +125,7 @@ impl Heartbeats {
         if shared.clock.now() < self.incomplete_until {
             return Ok(None);
         }
+
         if !reads_all && shared.leadership.epoch().is_none() && self.fetch_summary(shared).await {
             let mut state = shared.lock();
             let now = shared.clock.now();
@@ -130,6 +134,7 @@ impl Heartbeats {
                 .observe_summary(&self.summary.members, now);
             return Ok(Some(Source::Summary));
         }
+
         let heartbeats: Vec<Heartbeat> = shared.store.list(keys::MEMBERS).await?;
         let has_own_record = heartbeats
             .iter()
@@ -138,6 +143,7 @@ impl Heartbeats {
             // The store has lost its records since the write.
             return Ok(None);
         }
+
         let mut state = shared.lock();
         let now = shared.clock.now();
         state.member_list.observe_store(heartbeats, now);
@@ -153,6 +159,7 @@ impl Heartbeats {
         if *self.first_lease.get_or_insert(lease) == lease {
             return false;
         }
+
         let Some(revision) = lease_record.summary.filter(|_| shared.clock.now() < expiry) else {
             return false;
         };
@@ -177,6 +184,7 @@ impl Heartbeats {
         if members.len() < MIN_SUMMARY_MEMBERS {
             return None;
         }
+
         // Measured values, such as the lag, are refreshed less often the larger the summary is.
         self.summary_age += 1;
         let mut pairs = self.summary.members.iter().zip(&members);
@@ -205,6 +213,7 @@ impl Heartbeats {
             self.summary = summary;
             self.summary_age = 0;
         }
+
         Some((epoch, self.summary.revision))
     }
 }

@@ -11,8 +11,10 @@ pub(crate) fn observe(shared: &Shared) {
     let faults = find_faults(shared);
     let cluster = shared.cluster_state();
     log_silence(shared, &cluster.members);
+
     let first = cluster.members.iter().find(|member| member.is_present());
     let is_logger = cluster.leader.as_ref().or(first.map(|member| &member.id)) == Some(&cluster.id);
+
     let mut state = shared.lock();
     state.incidents.faults = faults;
     let members = &cluster.members;
@@ -25,9 +27,11 @@ pub(crate) fn observe(shared: &Shared) {
         let (IncidentChange::Begun(Incident { check, .. }) | IncidentChange::Ended(check)) = change;
         !state.logged_faults.contains(&check.as_str())
     });
+
     let leader = cluster.leader.zip(cluster.epoch);
     let events = state.events.observe(members, leader);
     drop(state);
+
     for event in events {
         // There may be no subscriber.
         let _ = shared.events.send(event);
@@ -56,6 +60,7 @@ fn log_silence(shared: &Shared, members: &[Member]) {
     if state.store_failure.is_some() {
         return;
     }
+
     let changes = state.silent_members.observe(members);
     drop(state);
     for change in changes {
@@ -72,6 +77,7 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
     let state = &mut *shared.lock();
     let now = shared.clock.now();
     let mut faults = Vec::new();
+
     if let Some(size) = shared.size {
         let members = state.member_list.seen(state.source, now);
         let seen = members.len();
@@ -85,6 +91,7 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
             });
         }
     }
+
     let leader = state.live_leader(now);
     let received = state.member_list.received(now);
     let rivals = state
@@ -101,6 +108,7 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
             message,
         });
     }
+
     if let Some(divergence) = &state.aggregates.divergence {
         let names: Vec<_> = divergence.members.iter().map(String::as_str).collect();
         let names = names.join(", ");
@@ -112,5 +120,6 @@ fn find_faults(shared: &Shared) -> Vec<ClusterFault> {
             message,
         });
     }
+
     faults
 }

@@ -97,6 +97,7 @@ impl Incidents {
                 failing.entry(check).or_default().insert(&member.id);
             }
         }
+
         let mut incidents = Vec::new();
         for (check, names) in failing {
             if names.len() >= MIN_MEMBERS {
@@ -136,6 +137,7 @@ impl Incidents {
     ) -> Vec<IncidentChange> {
         let incidents = self.list(members, wall);
         let mut changes = Vec::new();
+
         self.open.retain(|check, open| {
             let is_open = incidents.iter().any(|incident| incident.check == *check);
             if !is_open && open.logged && is_logger {
@@ -143,6 +145,7 @@ impl Incidents {
             }
             is_open
         });
+
         for incident in incidents {
             let open = self.open.entry(incident.check.clone());
             let open = open.or_insert(OpenIncident {
@@ -150,6 +153,7 @@ impl Incidents {
                 since: wall,
                 logged: false,
             });
+
             let due = open.at + self.log_delay;
             if open.logged || now < due {
                 continue;
@@ -159,6 +163,7 @@ impl Incidents {
                 changes.push(IncidentChange::Begun(incident));
             }
         }
+
         changes
     }
 }
@@ -187,6 +192,7 @@ mod tests {
             });
             members.collect::<Vec<_>>()
         };
+
         for (at, failing, expected) in [
             (0, 1, ""),
             (1, 2, ""),
@@ -221,6 +227,7 @@ mod tests {
             failing: vec!["payments".to_owned()],
             ..Member::missing(name.to_owned())
         });
+
         for (leads_from, expected) in [(5, 1), (7, 0)] {
             let mut incidents = Incidents::new(Duration::from_secs(2), Duration::from_secs(4));
             let logged = (0..20).flat_map(|at| {

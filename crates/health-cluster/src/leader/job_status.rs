@@ -187,6 +187,7 @@ impl ClusterJobs {
         for (member, jobs) in members {
             needed.extend(jobs.keys().map(|name| (name, Some(*member))));
         }
+
         let mut before = std::mem::take(&mut self.jobs);
         for (name, member) in needed {
             let mut job = before.remove(name).unwrap_or_else(|| JobStatus {
@@ -195,6 +196,7 @@ impl ClusterJobs {
             });
             job.member = member.map(str::to_owned);
             job.state.problem = None;
+
             match leader.map(|jobs| jobs.get(name)) {
                 Some(Some(state)) => {
                     job.led_at = now;
@@ -212,6 +214,7 @@ impl ClusterJobs {
                 Some(None) => job.is_missing = now > job.led_at + grace,
                 None => {}
             }
+
             self.jobs.insert(name.clone(), job);
         }
     }
@@ -287,6 +290,7 @@ mod tests {
                 let grace = Duration::from_secs(10);
                 cluster.observe(&[("worker", &member)], leader.as_ref(), grace, now);
             }
+
             let actual = cluster.jobs.get("a").and_then(JobStatus::problem);
             let actual = actual.as_deref().map(|text| text.trim_end_matches(RUNNING));
             assert_eq!(actual, problem, "{steps}");
@@ -313,6 +317,7 @@ mod tests {
             let jobs = [("a".to_owned(), JobState { problem, rounds })].into();
             let time = Duration::ZERO;
             cluster.observe(&[("worker", &jobs)], Some(&jobs), time, time);
+
             let rounds = cluster.jobs["a"].state.rounds.as_ref().unwrap();
             assert_eq!(rounds.succeeded_ms, Some(expected_ms), "{published_ms}");
         }

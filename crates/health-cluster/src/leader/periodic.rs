@@ -30,6 +30,7 @@ pub(super) async fn run(
     let mut schedule = Schedule::new(runner, period, epoch);
     leadership.during(epoch, schedule.load()).await?;
     schedule.announce_takeover();
+
     loop {
         let turn = leadership.during(epoch, schedule.wait()).await?;
         // The guard keeps the lease through a handover, until the result is stored.
@@ -41,6 +42,7 @@ pub(super) async fn run(
             leadership.during(epoch, reload).await?;
             continue;
         }
+
         // A handover may have begun while the start was stored.
         if context.term_state(epoch) == TermState::Leading {
             let attempt = runner.call(epoch).await?;
@@ -50,6 +52,7 @@ pub(super) async fn run(
             schedule.end(Ending::HandedOver, "was not called");
         }
         leadership.during(epoch, schedule.store_result()).await?;
+
         if let Err(halt) = runner.join(epoch).await {
             leadership.during(epoch, schedule.count_loss()).await?;
             return Err(halt);
@@ -57,6 +60,7 @@ pub(super) async fn run(
         if leadership.during(epoch, schedule.member_fails()).await? {
             leadership.during(epoch, schedule.count_loss()).await?;
         }
+
         // The turn lasts until here, so that a late failure of the member does not interrupt the next job's round.
         drop(turn);
     }
@@ -122,6 +126,7 @@ impl<'a> Schedule<'a> {
         if !self.record.is_running() {
             return Ok(());
         }
+
         let ending = if self.record.epoch == self.epoch {
             // This member has kept its lease. Usually the response to its start was lost, so the job was never called.
             Ending::HandedOver
@@ -129,6 +134,7 @@ impl<'a> Schedule<'a> {
             Ending::Lost
         };
         self.record.end(ending, self.context.clock.unix_ms());
+
         // Otherwise each new leader would begin the pause again. Without a pause, the next start stores the loss.
         if !self.record.pause(self.period, self.epoch).is_zero() {
             self.write().await?;
@@ -156,11 +162,13 @@ impl<'a> Schedule<'a> {
         if !self.record.needs_turn(self.period) {
             return None;
         }
+
         let job = self.publisher.name;
         tracing::info!(
             job,
             "waiting for the job's turn, because rounds that keep being interrupted run one at a time"
         );
+
         let turns = &self.context.turns;
         let delay = self.context.timings.interval;
         let place = Place {
@@ -198,6 +206,7 @@ impl<'a> Schedule<'a> {
         let now_ms = clock.unix_ms();
         self.record.end(ending, now_ms);
         self.ended_ms = Some(now_ms);
+
         let mut pause_from = clock.now();
         match ending {
             Ending::Succeeded => {
@@ -207,6 +216,7 @@ impl<'a> Schedule<'a> {
             Ending::Failed => self.record.failure = Some(self.publisher.here(what)),
             Ending::Lost | Ending::HandedOver => self.must_store = true,
         }
+
         self.must_store |= self.record.failure != former_failure;
         self.due_at = pause_from.saturating_add(self.record.pause(self.period, self.epoch));
         self.publish();
@@ -234,6 +244,7 @@ impl<'a> Schedule<'a> {
         if !self.must_store {
             return;
         }
+
         let context = self.context;
         let epoch = self.epoch;
         let give_up = async {
@@ -246,6 +257,7 @@ impl<'a> Schedule<'a> {
             () = self.overwrite() => {}
             () = give_up => {}
         }
+
         self.must_store = self.period >= MIN_STORED_PERIOD;
     }
 
@@ -289,6 +301,7 @@ impl<'a> Schedule<'a> {
             has_succeeded_in_term: self.has_succeeded,
             due_ms: (!self.record.is_running()).then_some(due_ms),
         };
+
         self.publisher.update(|job| {
             job.unfinished = self.record.unfinished(self.period, self.timeout);
             job.state.problem = None;

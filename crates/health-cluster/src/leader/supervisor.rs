@@ -27,6 +27,7 @@ pub(crate) async fn run(context: Arc<Context>, job: Job) {
     while is_starting(&context) {
         sleep(STARTUP_POLL).await;
     }
+
     let name = job.name.clone();
     let mut runner = Runner::new(&context, &name, job);
     while let Some(epoch) = context.leadership.next_term().await {
@@ -36,6 +37,7 @@ pub(crate) async fn run(context: Arc<Context>, job: Job) {
             // The same term may follow: it was extended at the last moment, or its handover waits for other jobs.
             Halt::TermOver | Halt::ThreadBlocked => {}
         }
+
         runner.publisher.update(|job| {
             job.state = JobState::default();
             job.worker_problem = None;
@@ -63,6 +65,7 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, 
     let lease = context.timings.lease;
     let recovery = runner.job.timeout.saturating_add(RECOVERY);
     let mut backoff = lease / 2;
+
     loop {
         let working = context.leadership.begin_work(epoch).await?;
         let recover = async {
@@ -83,12 +86,14 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, 
             attempt = runner.call(epoch) => attempt?,
             never = recover => never,
         };
+
         if attempt.ending != Ending::Failed {
             runner.report(&attempt, Duration::ZERO);
             publisher.end_call(None);
             runner.join(epoch).await?;
             return Err(Halt::Handover);
         }
+
         runner.report(&attempt, backoff);
         let failure = publisher.here(attempt.exit.describe());
         let due = runner.time_after(backoff);
@@ -96,6 +101,7 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, 
         publisher.end_call(Some(problem));
         runner.join(epoch).await?;
         drop(working);
+
         context.leadership.during(epoch, sleep(backoff)).await?;
         backoff = (backoff * 2).min(lease * 4);
         let problem = format!("{failure}, and an attempt is running");

@@ -52,6 +52,7 @@ impl EventTracker {
         present.sort_by_cached_key(|id| (id.name.clone(), !self.present.contains(id)));
         present.dedup_by(|a, b| a.name == b.name);
         let present = BTreeSet::from_iter(present);
+
         let mut events = Vec::new();
         for id in self.present.difference(&present) {
             let member = id.name.clone();
@@ -65,6 +66,7 @@ impl EventTracker {
             let (leader, epoch) = leader.clone().unzip();
             events.push(ClusterEvent::LeaderChanged { leader, epoch });
         }
+
         *self = Self { present, leader };
         events
     }
@@ -90,6 +92,7 @@ mod tests {
             leader: epoch.map(|_| "a".into()),
             epoch,
         };
+
         // A digit is the incarnation.
         for (processes, epoch, expected) in [
             ("a1 b2", None, vec![joined("a"), joined("b")]),

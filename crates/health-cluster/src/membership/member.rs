@@ -198,6 +198,7 @@ impl Member {
                 critical.push(check.name().to_owned());
             }
         }
+
         let state = extension_state(health);
         Self {
             id: id.name,
@@ -318,6 +319,7 @@ fn own_status(report: &Report) -> CheckStatus {
     if report.lifecycle == Lifecycle::Starting {
         return CheckStatus::Starting;
     }
+
     let worst = report
         .checks
         .iter()
@@ -382,6 +384,7 @@ mod tests {
                 .register_reporter(ReporterSpec::new("cache").informational())
                 .unwrap();
             ignored.set_unhealthy("full");
+
             for _ in 0..2 {
                 let member = Member::new(&health, Member::default().member_id());
                 assert_eq!(member.status, status);

@@ -81,18 +81,21 @@ impl Cluster {
         if !state.spec().allows_restart() {
             return Err(RecoveryError::Exempt(check));
         }
+
         // All actions share the extension of the first.
         let _ = self.health.attach(NAME, RecoveryExtension::default());
         let extension = self
             .health
             .extension::<RecoveryExtension>()
             .ok_or_else(|| Error::Taken(NAME.to_owned()))?;
+
         let mut actions = lock(&extension.0);
         if actions.contains_key(&check) {
             return Err(RecoveryError::Duplicate(check));
         }
         actions.insert(check, ActionState::default());
         drop(actions);
+
         let runner = Runner {
             shared: Arc::clone(&self.shared),
             started: (self.shared.clock.unix_ms(), self.shared.clock.now()),
@@ -122,6 +125,7 @@ impl Runner {
                 due = None;
                 continue;
             };
+
             let now = self.shared.clock.now();
             if now >= *due.get_or_insert_with(|| now + self.delay()) {
                 due = Some(now + interval * RETRY_INTERVALS);
@@ -157,6 +161,7 @@ impl Runner {
         let mut members: Vec<_> = failing.map(|member| member.id.clone()).collect();
         let share = members.len() as f64 / running.len().max(1) as f64;
         self.show(|state| state.failing = share);
+
         let applies = match self.recovery.trigger {
             Trigger::Exhaustion => share >= 0.5 && shared.leadership.epoch().is_some(),
             Trigger::Errors => {
@@ -177,6 +182,7 @@ impl Runner {
         let recovery = &self.recovery;
         let now = self.unix_ms();
         let is_local = recovery.trigger == Trigger::Errors;
+
         let mode = if recovery.is_dry_run {
             "dry-run"
         } else {
@@ -184,6 +190,7 @@ impl Runner {
         };
         let member = if is_local { &shared.me.name } else { "" };
         let key = format!("{mode}/{}/{member}", recovery.check);
+
         if is_local && !recovery.is_dry_run {
             // A member in its cooldown must not take the turn of another one.
             let stored = shared.store.load::<Cooldowns>(keys::COOLDOWNS).await;
@@ -196,6 +203,7 @@ impl Runner {
                 return false;
             }
         }
+
         let end = add(now, recovery.cooldown);
         let started = shared
             .store
@@ -218,8 +226,10 @@ impl Runner {
         if recovery.is_dry_run {
             return self.record(&symptom, "dry run", None);
         }
+
         self.record(&symptom, "started", None);
         self.show(|state| state.runs += 1);
+
         let epoch = shared.leadership.epoch().unwrap_or_default();
         let deposed = shared.leadership.clone().ended(epoch);
         let result = catch_panic(|| async {
@@ -234,6 +244,7 @@ impl Runner {
                 },
             }
         });
+
         match result.await {
             Ok(Ok(outcome)) => self.record(&symptom, &outcome, None),
             Ok(Err(error)) => self.record(&symptom, "failed", Some(&error)),
@@ -249,12 +260,14 @@ impl Runner {
             Some(error) => format!("{outcome}: {error}"),
             None => outcome.to_owned(),
         };
+
         if let Some(error) = error {
             let error = self.shared.context.redaction.line(error);
             tracing::warn!(check = symptom.check, error, "a recovery action {outcome}");
         }
         self.shared
             .audit(&self.shared.me.name, &what, &result, &summary);
+
         self.show(|state| {
             state.latest = format!("{symptom}: {outcome}");
             state.latest_at = Some(clock::wall());

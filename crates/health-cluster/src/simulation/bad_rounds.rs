@@ -81,6 +81,7 @@ async fn assert_contained_for_an_hour(service: &Service, good: &JobSpec) {
             service.describe()
         );
     }
+
     assert!(
         !service.was_paused(good),
         "the good job was paused; {}",
@@ -99,6 +100,7 @@ async fn crash_in_the_middle_of_a_term(world: Arc<World>, seed: u64) {
         ..good_job(MINUTE)
     };
     let service = Service::start(&world, seed, &[good, guilty], Faults::default);
+
     service.repair();
     service.run_for(MINUTE * 5).await;
     service.damage();
@@ -114,12 +116,14 @@ async fn recover(world: Arc<World>, seed: u64) -> Vec<Event> {
         good_job(world.choose(&PERIODS)),
         guilty_job(world.choose(&PERIODS), timeout, HARMS),
     ];
+
     let outages = world.periods(3, 150, 0..FAULTS);
     let service = Service::start(&world, seed, &jobs, || Faults {
         store_lossy: vec![world.begin..faults_end],
         store_cut: [world.periods(2, 150, 0..FAULTS), outages.clone()].concat(),
         ..Faults::default()
     });
+
     while Instant::now() < faults_end {
         match world.below(8) {
             0 => service.deploy(world.below(REPLICAS)),
@@ -128,6 +132,7 @@ async fn recover(world: Arc<World>, seed: u64) -> Vec<Event> {
         }
         service.run_for(MINUTE).await;
     }
+
     service.repair();
     let has_recovered = |job| is_up_to_date(&service, job, faults_end);
     while !(jobs.iter().all(has_recovered) && service.is_healthy()) {
@@ -150,6 +155,7 @@ async fn interrupt_each_round(world: Arc<World>, seed: u64) {
         ..good_job(world.choose(&[SECOND * 30, MINUTE, MINUTE * 5]))
     };
     let service = Service::start(&world, seed, &[job], Faults::default);
+
     for change in 0..5 {
         service.run_for(MINUTE * 6).await;
         if change == 0 {
@@ -160,9 +166,11 @@ async fn interrupt_each_round(world: Arc<World>, seed: u64) {
             _ => service.step_down(),
         }
     }
+
     service.run_for(LEASE * 2).await;
     assert_eq!(service.history(&job).attempts, 6, "{}", service.describe());
     assert!(!service.is_healthy(), "{}", service.describe());
+
     service.run_for(job.length).await;
     let successes = service.history(&job).successes;
     assert_eq!(successes.len(), 1, "{}", service.describe());
@@ -189,6 +197,7 @@ fn jobs_succeed_within_one_pause_after_the_faults_stop() {
     let seeds = || seeds(5).take(MAX_SEEDS);
     let events = seeds().flat_map(|seed| World::run(seed, |world| recover(world, seed)));
     let events: Vec<_> = events.collect();
+
     let harms = HARMS.iter().copied().map(Event::Harmed);
     for expected in harms.chain([Event::Deployed, Event::SteppedDown]) {
         let count = events.iter().filter(|event| **event == expected).count();

@@ -31,6 +31,7 @@ impl User {
     fn start(world: &Arc<World>, name: u64, faults: Faults, suspensions: Periods) -> Self {
         let (cluster, driver) = world.join(name, LEASE, faults);
         let applied = Arc::<Mutex<Vec<_>>>::default();
+
         let member = cluster.clone();
         let log = applied.clone();
         let task = tokio::spawn(process(suspensions, async move {
@@ -45,6 +46,7 @@ impl User {
             });
             let subscription = Subscriber::register(&member, "number", validator);
             let (subscriber, mut value) = subscription.await.unwrap();
+
             let record = async {
                 while value.changed().await.is_ok() {
                     let version = member.shared.member().config_version("number").unwrap();
@@ -53,6 +55,7 @@ impl User {
             };
             tokio::join!(driver.run(), subscriber.run(), record);
         }));
+
         Self {
             cluster,
             task,
@@ -96,6 +99,7 @@ fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
         document.proposal.is_none() && document.bake.is_none(),
         "run {run}: {document:?}"
     );
+
     for user in users {
         let applied = user.applied.lock().unwrap();
         assert!(
@@ -108,6 +112,7 @@ fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
                 .all(|(version, number)| activated.get(version) == Some(number)),
             "run {run}: {applied:?}"
         );
+
         let refuses = || {
             user.cluster
                 .health
@@ -123,6 +128,7 @@ fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
             "run {run}: {applied:?}"
         );
     }
+
     activated
 }
 
@@ -155,6 +161,7 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
         User::start(&world, name, faults, periods())
     });
     let users: Vec<_> = users.collect();
+
     let proposals = (1..20)
         .zip(users.iter().cycle())
         .map(async |(number, user)| {
@@ -165,6 +172,7 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
                 user.set(number, (number % 3 == 0).then_some(3000)).await,
             )
         });
+
     let kill = async {
         sleep(world.up_to(SECOND * FAULTS)).await;
         users
@@ -174,6 +182,7 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
     };
     let (results, ()) = tokio::join!(join_all(proposals), kill);
     sleep_until(end + SECOND * 40).await;
+
     let activated = verify(&world, &users, seed);
     let is_refused = |number: &u64| *number > 0 && number.is_multiple_of(5);
     // A change does not wait for a member that is silent, which takes 5 intervals. The others' view of the store
@@ -185,11 +194,13 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
             "seed {seed}: {number} after {silence:?}"
         );
     }
+
     let applied = users[1].applied.lock().unwrap().clone();
     assert!(
         !applied.iter().any(|(_, number)| is_refused(number)),
         "seed {seed}"
     );
+
     for (number, result) in results {
         match result {
             Ok(result) => assert_eq!(
@@ -204,6 +215,7 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
             ),
         }
     }
+
     activated
 }
 
@@ -214,6 +226,7 @@ fn members_apply_only_activated_versions_and_never_go_back() {
             (race(world.clone(), seed).await, world.writes(KEY))
         })
     };
+
     let changes = seeds(8).map(|seed| run(seed).0.len() - 1);
     assert!(
         changes.sum::<usize>() > seeds(8).count(),
@@ -232,6 +245,7 @@ fn a_new_leader_finishes_or_aborts_what_the_old_one_began() {
         sleep(SECOND * 3).await;
         let (leaders, others): (Vec<_>, Vec<_>) =
             users.iter().partition(|user| user.cluster.is_leader());
+
         let kill = async {
             let mut log = world.log.subscribe();
             let count = log.borrow().len() + usize::try_from(step).unwrap();
@@ -239,6 +253,7 @@ fn a_new_leader_finishes_or_aborts_what_the_old_one_began() {
             leaders[0].task.abort();
             world.writes(KEY).len()
         };
+
         let change = async {
             let result = others[0].set(7, Some(60_000)).await;
             for user in &others {
@@ -250,8 +265,10 @@ fn a_new_leader_finishes_or_aborts_what_the_old_one_began() {
             }
             result
         };
+
         let (writes, result) = tokio::join!(kill, change);
         sleep(SECOND * 6).await;
+
         let expected: &[u64] = match result {
             Ok(_) => &[0, 7, 0],
             Err(error) if error.contains("did not respond") => &[0],
@@ -266,5 +283,6 @@ fn a_new_leader_finishes_or_aborts_what_the_old_one_began() {
         );
         writes
     };
+
     assert!((0..200).any(|step| World::run(0, |world| run(world, step)) == 3));
 }

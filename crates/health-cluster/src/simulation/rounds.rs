@@ -45,6 +45,7 @@ fn start_member(world: &Arc<World>, name: u64, calls: &Calls) {
     let (cluster, driver) = world.join(name, LEASE, faults);
     let suspensions = periods();
     let step_downs = periods();
+
     let job = Job::every("import", PERIOD, {
         let world = world.clone();
         let calls = calls.clone();
@@ -60,6 +61,7 @@ fn start_member(world: &Arc<World>, name: u64, calls: &Calls) {
         }
     });
     let supervisor = cluster.add_job(job.timeout(TIMEOUT)).unwrap();
+
     let operate = async move {
         for step_down in step_downs {
             sleep_until(step_down.start).await;
@@ -95,6 +97,7 @@ async fn run(world: Arc<World>, seed: u64) -> usize {
     let calm = SECOND * FAULTS + LEASE * 6;
     // Long enough for a pending round and for one more after it.
     sleep(calm + (PERIOD + TIMEOUT) * 2).await;
+
     let records = records(&world);
     let mut repeated = 0;
     for (before, record) in records.iter().zip(&records[1..]) {
@@ -103,6 +106,7 @@ async fn run(world: Arc<World>, seed: u64) -> usize {
             before["epoch"].as_u64() <= record["epoch"].as_u64(),
             "{context}"
         );
+
         if record["started_ms"] == before["started_ms"] {
             continue;
         }
@@ -117,6 +121,7 @@ async fn run(world: Arc<World>, seed: u64) -> usize {
             );
         }
     }
+
     // Lost attempts may have paused the job.
     let deadline = world.begin + calm + MAX_PAUSE;
     while !was_called_within(&calls, PERIOD + TIMEOUT) {

@@ -45,6 +45,7 @@ impl Replica {
         let health = node(name);
         let builder = crate::builder(&health).lease(lease);
         let cluster = builder.join(store.clone()).await.unwrap();
+
         let fails = Arc::new(AtomicBool::new(false));
         let check = check_fn_with_state("db", fails.clone(), |fails| async move {
             !fails.load(Ordering::Relaxed)
@@ -53,6 +54,7 @@ impl Replica {
         health
             .register(check.readiness_budget(Budget::new(f64::from(percent) / 100.0)))
             .unwrap();
+
         Self {
             health,
             cluster,
@@ -85,6 +87,7 @@ fn ready(replicas: &[Replica]) -> Vec<bool> {
 async fn a_single_failure_makes_a_replica_unready_and_a_shared_one_does_not() {
     let replicas = Replica::three(&FaultyStore::default()).await;
     let [a, b, c] = &replicas;
+
     a.set_fails(true);
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
     assert_eq!(ready(&replicas), [false, true, true]);
@@ -95,6 +98,7 @@ async fn a_single_failure_makes_a_replica_unready_and_a_shared_one_does_not() {
     b.health.run_now("db").await.unwrap();
     sleep(DECISION_TIME).await;
     assert_eq!(ready(&replicas), [true, true, true]);
+
     let check = c.health.check_state("db").unwrap();
     assert_eq!(
         check.status(),
@@ -103,6 +107,7 @@ async fn a_single_failure_makes_a_replica_unready_and_a_shared_one_does_not() {
     );
     let reason = "check failed; stays ready: 3 of 3 members fail this check or are unavailable, and at most 1 may be unready";
     assert_eq!(check.reason(), reason);
+
     let state = serde_json::to_value(a.cluster.state()).unwrap();
     assert_eq!(state["incidents"][0]["check"], "db");
     assert_eq!(
@@ -133,6 +138,7 @@ async fn an_isolated_replica_stays_ready() {
     let store = FaultyStore::default();
     let replicas = Replica::three(&store).await;
     let [a, ..] = &replicas;
+
     store.set(Fault::Unavailable);
     a.set_fails(true);
     sleep(Duration::from_secs(2 * 60)).await;
@@ -142,9 +148,11 @@ async fn an_isolated_replica_stays_ready() {
         reason.ends_with("stays ready: no other member can be reached"),
         "{reason}"
     );
+
     store.set(Fault::None);
     sleep(DECISION_TIME).await;
     assert_eq!(ready(&replicas), [false, true, true]);
+
     // An outage of the store does not make an unready replica ready.
     store.set(Fault::Unavailable);
     sleep(Duration::from_secs(11 * 60)).await;
@@ -156,11 +164,13 @@ async fn without_a_membership_each_failure_counts() {
     let store = FaultyStore::default();
     let replicas = Replica::three(&store).await;
     let [a, b, c] = replicas;
+
     for replica in [&a, &b, &c] {
         replica.set_fails(true);
     }
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
     assert!(a.is_ready() && b.is_ready() && c.is_ready());
+
     a.cluster.leave().await;
     assert!(!a.is_ready());
 }
@@ -173,17 +183,20 @@ async fn a_replica_that_starts_in_an_outage_stays_unready() {
         replica.set_fails(true);
     }
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
+
     let health = node("d");
     let _cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     let check = health_core::check_fn("db", |_| async { false }).critical();
     health
         .register(check.readiness_budget(Budget::new(0.3)))
         .unwrap();
+
     health.run_now("db").await.unwrap();
     assert!(
         !health.verdict(Probe::Ready).passing,
         "the member has not read the others yet"
     );
+
     sleep(DECISION_TIME).await;
     assert!(!health.verdict(Probe::Ready).passing);
     assert_eq!(ready(&replicas), [true, true, true]);
@@ -201,6 +214,7 @@ async fn a_new_replica_with_a_wrong_password_is_never_ready() {
                 .readiness_budget(Budget::new(0.3)),
         )
         .unwrap();
+
     for _ in 0..60 {
         sleep(Duration::from_secs(1)).await;
         assert!(!health.verdict(Probe::Ready).passing);
@@ -238,6 +252,7 @@ async fn replicas_restart_one_after_the_other() {
         replica.set_fails(true);
     }
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
+
     let permit = async |replica: &Replica| {
         let permitted = extension_guards(&replica.health)[0]
             .permit(&failure("db"))
@@ -246,20 +261,25 @@ async fn replicas_restart_one_after_the_other() {
     };
     let [a, b, c] = &replicas;
     let waits = "1 of 3 members are restarting; at most 1 may restart at a time".to_owned();
+
     assert_eq!(permit(a).await, Ok(()));
     assert_eq!(permit(b).await, Err(waits.clone()));
+
     a.health.begin_shutdown();
     a.cluster.leave().await;
     a.health.stop().await;
     assert_eq!(permit(b).await, Err(waits));
+
     let _restarted = Replica::join("a", &store, 30).await;
     sleep(DECISION_TIME).await;
     assert_eq!(permit(b).await, Ok(()));
     assert!(permit(c).await.is_err());
+
     // `b` recovers without a restart.
     b.set_fails(false);
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
     assert_eq!(permit(c).await, Ok(()));
+
     store.set(Fault::Unavailable);
     let veto = permit(b).await.unwrap_err();
     assert!(veto.starts_with("cannot see the other members: "), "{veto}");
@@ -274,6 +294,7 @@ async fn expected_members_that_never_joined_are_listed() {
         .unwrap();
     cluster.expect_members(["a", "b"]);
     tokio::task::yield_now().await;
+
     let members = serde_json::to_value(cluster.members()).unwrap();
     assert_eq!(
         (&members[1]["id"], &members[1]["status"]),
@@ -297,6 +318,7 @@ async fn each_failing_check_is_decided_on() {
     let parts: Vec<_> = parts.collect();
     parts.iter().for_each(Reporter::set_healthy);
     sleep(DECISION_TIME).await;
+
     for part in &parts {
         part.set_unhealthy("stuck");
     }
@@ -325,6 +347,7 @@ async fn a_check_that_is_replaced_in_an_outage_does_not_take_the_member_out() {
         replica.set_fails(true);
     }
     sleep(Duration::from_secs(30) + DECISION_TIME).await;
+
     let [a, ..] = &replicas;
     let check = check_fn("db", |_| async { false }).critical();
     let check = check.readiness_budget(Budget::new(0.3));
@@ -349,6 +372,7 @@ async fn replicas_that_fail_liveness_restart_one_after_the_other_too() {
             .await;
         (live, permitted.is_ok())
     };
+
     let (_live, permitted) = permit(&a).await;
     assert!(permitted);
     let (_live, permitted) = permit(&b).await;
@@ -374,6 +398,7 @@ async fn most_unready(replicas: &[Replica], count: usize) -> usize {
         replica.set_fails(true);
         replica.health.run_now("db").await.unwrap();
     }
+
     let mut most = 0;
     for _ in 0..150 {
         sleep(Duration::from_millis(100)).await;
@@ -402,6 +427,7 @@ async fn replaced_processes_do_not_enlarge_the_budget() {
     ] {
         let store = FaultyStore::default();
         let mut replicas = join_with_short_leases(&NAMES, &store, 50).await;
+
         for _ in 0..6 {
             let leader = loop {
                 match replicas
@@ -418,8 +444,10 @@ async fn replaced_processes_do_not_enlarge_the_budget() {
                 Replica::join_with_lease(NAMES[leader], &store, 50, SHORT_LEASE).await;
             sleep(Duration::from_millis(uptime_ms)).await;
         }
+
         let unready = most_unready(&replicas, NAMES.len()).await;
         assert_eq!(unready, 0, "restart {restart_ms} ms, uptime {uptime_ms} ms");
+
         for replica in replicas {
             replica.health.stop().await;
         }

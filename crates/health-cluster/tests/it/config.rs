@@ -33,6 +33,7 @@ impl User {
         let db = health.register_reporter(ReporterSpec::new("db")).unwrap();
         db.set_healthy();
         let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
+
         let limit = cluster.register_config::<u32>("limit", move |limit| match limit {
             100 if is_strict => Err("too high".into()),
             101 if is_strict => panic!("a bug"),
@@ -41,6 +42,7 @@ impl User {
             },
             _ => Ok(()),
         });
+
         Self {
             limit: limit.await.unwrap(),
             health,
@@ -87,6 +89,7 @@ impl User {
                 && !check.spec().allows_restart(),
             "{check:?}"
         );
+
         assert_eq!(*self.limit.borrow(), None);
         let probes = [Probe::Ready, Probe::Live, Probe::Startup];
         assert_eq!(
@@ -135,6 +138,7 @@ async fn a_bad_change_gets_a_clear_error_and_changes_nothing() {
     let (_health, leader) = join("leader", &store.records).await;
     wait_for_leadership(&leader).await;
     let users = start("a strict", &store).await;
+
     for (arguments, expected) in [
         (
             json!({"document": "100"}),
@@ -169,6 +173,7 @@ async fn a_bad_change_gets_a_clear_error_and_changes_nothing() {
         assert!(error.contains(expected), "{error}");
         assert_limit(&users, 0);
     }
+
     assert_eq!(users[0].set(7).await.unwrap()["version"], 1);
     assert_limit(&users, 7);
 }
@@ -176,12 +181,14 @@ async fn a_bad_change_gets_a_clear_error_and_changes_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_member_that_does_not_respond_aborts_a_change_but_not_a_rollback() {
     let users = start("a b c", &FaultyStore::default()).await;
+
     crash(&users[2].health).await;
     assert_eq!(
         users[0].set(1).await.unwrap_err(),
         "the member `c` did not respond"
     );
     users[0].set(1).await.unwrap();
+
     crash(&users[1].health).await;
     assert_eq!(
         users[0]
@@ -200,12 +207,14 @@ async fn a_validator_that_hangs_does_not_block_a_rollback() {
     users[0].set(102).await.unwrap();
     users[0].set(1).await.unwrap();
     let strict = start("strict", &store).await;
+
     let result = users[0]
         .run("rollback", json!({"version": 1}))
         .await
         .unwrap();
     assert_eq!([&result["applied"], &result["members"]], [1, 2]);
     assert_limit(&users, 102);
+
     // A member that has a value keeps it.
     sleep(SECOND * 3).await;
     assert_limit(&strict, 1);
@@ -218,14 +227,17 @@ async fn a_late_member_has_the_active_version_at_once_or_says_why_not() {
     let store = FaultyStore::default();
     let mut users = start("a", &store).await;
     users[0].set(100).await.unwrap();
+
     users.push(User::start("late", &store).await);
     assert_limit(&users, 100);
+
     let log = Log::default();
     let _captured = log.capture();
     let strict = User::start("strict", &store).await;
     store.set(Fault::Unavailable);
     let cut_off = User::start("cut-off", &store).await;
     sleep(SECOND * 40).await;
+
     assert_limit(&users, 100);
     for (user, reason) in [
         (&strict, "cannot accept version 1"),
@@ -234,10 +246,12 @@ async fn a_late_member_has_the_active_version_at_once_or_says_why_not() {
         user.assert_waits(reason);
     }
     assert_eq!(log.lines_with("too high").len(), 1, "{}", log.text());
+
     store.set(Fault::None);
     sleep(SECOND * 3).await;
     assert!(cut_off.is_ready());
     assert_limit(&[cut_off], 100);
+
     strict.cluster.leave().await;
     sleep(SECOND * 30).await;
     assert!(!strict.is_ready());
@@ -251,6 +265,7 @@ async fn a_member_without_a_value_leads_and_votes_for_the_repair() {
         let old = start("a", &store).await;
         old[0].set(limit).await.unwrap();
         old[0].health.stop().await;
+
         let new = start("strict", &store).await;
         new[0].assert_waits("cannot accept version 1");
         #[cfg(feature = "recovery")]
@@ -259,6 +274,7 @@ async fn a_member_without_a_value_leads_and_votes_for_the_repair() {
                 health_cluster::Recovery::on_exhaustion("config:limit", |_| async { Ok(()) });
             assert!(new[0].cluster.register_recovery(action).is_err());
         }
+
         wait_for_leadership(&new[0].cluster).await;
         new[0].set(7).await.unwrap();
         assert_limit(&new, 7);
@@ -270,6 +286,7 @@ async fn a_member_without_a_value_leads_and_votes_for_the_repair() {
 async fn a_refusal_is_shown_only_to_the_operator() {
     let store = FaultyStore::default();
     let users = start("a strict", &store).await;
+
     let observe = async {
         for _ in 0..500 {
             for User { health, .. } in &users {
@@ -284,6 +301,7 @@ async fn a_refusal_is_shown_only_to_the_operator() {
             sleep(SECOND / 20).await;
         }
     };
+
     let set = users[0].run("set", json!({"document": r#""hunter2""#}));
     let (result, ()) = tokio::join!(set, observe);
     assert!(result.unwrap_err().contains("hunter2"));
@@ -297,6 +315,7 @@ async fn a_watched_change_is_refused_during_a_watch_and_while_a_check_fails() {
         let verdict = users[0].run("verdict", json!({"version": version}));
         verdict.await.unwrap()["verdict"].clone()
     };
+
     let error = set().await.unwrap_err();
     assert!(
         error.contains("version 2 is still being watched"),
@@ -314,6 +333,7 @@ async fn a_watched_change_is_refused_during_a_watch_and_while_a_check_fails() {
         .iter()
         .find(|metric| metric.name.contains("rollbacks"));
     assert_eq!(rollbacks.unwrap().samples[0].value.to_string(), "1");
+
     let error = set().await.unwrap_err();
     assert!(
         error.contains("`db` fails on 3 of 3 members already"),
@@ -341,11 +361,13 @@ async fn the_history_is_bounded() {
     for limit in 1..=20 {
         users[0].set(limit).await.unwrap();
     }
+
     assert_eq!(store.list("config/").await.unwrap().len(), 17);
     assert_eq!(
         users[0].run("history", json!({})).await.unwrap()[0]["version"],
         5
     );
+
     for (version, is_kept) in [(2, false), (21, false), (5, true)] {
         assert_eq!(
             users[0]
@@ -367,6 +389,7 @@ async fn members_restore_a_version_that_the_store_has_lost() {
         let store = FaultyStore::default();
         let mut users = start("a b", &store).await;
         users[0].set(7).await.unwrap();
+
         for (key, record) in store.list(prefix).await.unwrap() {
             store.delete(&key, &record.version).await.unwrap();
         }
@@ -388,6 +411,7 @@ async fn failures_roll_back_only_the_watched_version_and_only_once() {
                 "ends the watch of version 2"
             );
         }
+
         users[1..].iter().for_each(|user| user.db.report(false));
         sleep(SECOND * 20).await;
         assert_limit(&users, expected);
@@ -403,11 +427,13 @@ async fn each_member_logs_an_automatic_rollback_as_one_warning() {
     let log = Log::default();
     let _capture = log.capture();
     let (_store, users) = watching("a b").await;
+
     for user in &users {
         user.db.report(false);
     }
     sleep(SECOND * 20).await;
     users[0].set(3).await.unwrap();
+
     let lines = log.lines_with("failed its watch");
     assert_eq!(lines.len(), 2, "{lines:?}");
     for line in lines {
@@ -444,6 +470,7 @@ async fn after_a_crash_of_all_members_their_successors_roll_back_before_they_ser
                 crash(&user.health).await;
             }
         }
+
         let users = start(after, &store).await;
         for _ in 0..80 {
             for user in &users {
@@ -464,9 +491,11 @@ async fn after_a_crash_of_all_members_their_successors_roll_back_before_they_ser
 async fn one_failed_heartbeat_does_not_let_a_process_start_with_a_watched_version() {
     let (store, _users) = watching("a b").await;
     let health = Health::new();
+
     store.set(Fault::Unavailable);
     let cluster = crate::builder(&health).join(store.clone()).await.unwrap();
     store.set(Fault::None);
+
     let limit = cluster
         .register_config::<u32>("limit", |_| Ok(()))
         .await
@@ -492,9 +521,11 @@ async fn after_an_outage_of_the_store_only_lasting_failures_count() {
     for (recovers, expected) in [(true, 2), (false, 1)] {
         let (store, users) = watching("a b c").await;
         let report = |is_healthy| users.iter().for_each(|user| user.db.report(is_healthy));
+
         store.set(Fault::Unavailable);
         report(false);
         sleep(SECOND * 70).await;
+
         store.set(Fault::None);
         sleep(SECOND * 15).await;
         report(recovers);

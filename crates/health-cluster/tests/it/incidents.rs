@@ -27,6 +27,7 @@ async fn a_failover_sends_events_and_opens_no_incident() {
     let epoch = wait_for_leadership(&first).await;
     let (_, second) = join("b", &store).await;
     sleep(LEASE).await;
+
     let mut events = second.subscribe();
     let (_, third) = join("c", &store).await;
     sleep(LEASE).await;
@@ -38,6 +39,7 @@ async fn a_failover_sends_events_and_opens_no_incident() {
             [[], []]
         );
     }
+
     let leader = second.state().leader.unwrap();
     let events: Vec<_> = iter::from_fn(|| events.try_recv().ok())
         .filter_map(|event| match event {
@@ -60,6 +62,7 @@ async fn a_minority_has_no_leader_until_the_partition_heals() {
         builder("a").join(store.clone()).await,
         Err(JoinError::Size)
     ));
+
     let a = builder("a")
         .size(3)
         .join(store.records.clone())
@@ -68,6 +71,7 @@ async fn a_minority_has_no_leader_until_the_partition_heals() {
     a.expect_members(["a", "v", "w", "x", "y", "z"]);
     sleep(LEASE * 5).await;
     assert!(!a.is_leader());
+
     let b = builder("b").size(3).join(store.clone()).await.unwrap();
     b.step_down();
     for (fault, has_quorum) in [
@@ -102,6 +106,7 @@ async fn members_on_two_copies_of_the_store_report_a_split_brain() {
             .await
             .unwrap()
     };
+
     let (left, right) = (MemoryStore::new(), MemoryStore::new());
     let (a, b) = (join("a", &left).await, join("b", &right).await);
     for (from, to, prefix) in [(&left, &right, "member/a/"), (&right, &left, "member/b/")] {
@@ -109,10 +114,12 @@ async fn members_on_two_copies_of_the_store_report_a_split_brain() {
             to.put(&key, None, &record.value).await.unwrap();
         }
     }
+
     until_async("the incident", || {
         named(&a, Incident::SPLIT_BRAIN).as_deref() == Some("a b")
     })
     .await;
+
     b.leave().await;
     until_async("its end", || a.state().incidents.is_empty()).await;
 }
@@ -124,6 +131,7 @@ async fn all_members_name_a_diverged_one_while_the_summary_rarely_changes() {
     for number in 0..10 {
         members.push(join(&number.to_string(), &store).await.1);
     }
+
     let mut summaries = Vec::new();
     for (steps, expected) in [(0..2000, None), (2000..4000, Some("7")), (4000..6000, None)] {
         for step in steps {
@@ -143,10 +151,12 @@ async fn all_members_name_a_diverged_one_while_the_summary_rarely_changes() {
                     .map(|record| record.version),
             );
         }
+
         for member in &members {
             assert_eq!(named(member, Incident::DIGEST).as_deref(), expected);
         }
     }
+
     summaries.dedup();
     assert!(
         summaries.len() < 20,
@@ -161,6 +171,7 @@ async fn without_a_quorum_the_store_is_named_only_while_it_fails() {
     let health = node("a");
     let builder = crate::builder(&health).size(3).require_quorum();
     builder.join(store.clone()).await.unwrap();
+
     for (fault, words) in [
         (Fault::Unavailable, "the store is unavailable"),
         (Fault::None, "sees 1 of 3 members"),
@@ -180,6 +191,7 @@ async fn a_minority_that_may_lead_reports_a_refused_lease() {
     let health = node("a");
     let builder = crate::builder(&health).size(3);
     builder.join(store.clone()).await.unwrap();
+
     store.set(Fault::RefusesLease);
     sleep(LEASE * 5).await;
     let check = health.check_state("cluster").unwrap();

@@ -137,14 +137,17 @@ async fn leadership_passes_on_after_a_step_down_and_when_the_node_shuts_down() {
     let (_first_node, first) = join("a", &store).await;
     let base = wait_for_leadership(&first).await;
     let (second_node, second) = join("b", &store).await;
+
     first.step_down();
     assert_eq!(wait_for_leadership(&second).await, base + 1);
     assert!(!first.is_leader());
     sleep(LEASE * 2).await;
     assert_eq!(second.epoch(), Some(base + 1));
+
     second_node.begin_shutdown();
     assert_eq!(wait_for_leadership(&first).await, base + 2);
     assert!(!second.is_leader());
+
     first.leave().await;
     assert!(!first.is_leader());
     let state = serde_json::to_value(first.state()).unwrap();
@@ -154,12 +157,14 @@ async fn leadership_passes_on_after_a_step_down_and_when_the_node_shuts_down() {
     );
     let records = store.list("").await.unwrap();
     assert_eq!(records.len(), 2, "the leader and the second member");
+
     sleep(LEASE * 2).await;
     assert_eq!(
         second.epoch(),
         None,
         "a node that stops does not lead again"
     );
+
     let (_third_node, third) = join("c", &store).await;
     let next = timeout(LEASE / 10, wait_for_leadership(&third)).await;
     assert_eq!(next, Ok(base + 3), "the lease was released");
@@ -179,6 +184,7 @@ async fn work_that_always_panics_backs_off_on_one_member() {
         crate::spawn_endless(&cluster, "billing", LEASE, job).unwrap();
         members.push((node, cluster));
     }
+
     sleep(LEASE * 20).await;
     let runs = runs.load(Ordering::Relaxed);
     assert_eq!(runs, 8, "pauses of 0.5, 1, 2 and then 4 leases");
@@ -190,11 +196,13 @@ async fn a_member_that_leaves_hands_over_and_can_join_again() {
     let (first_node, first) = join("a", &store).await;
     let base = wait_for_leadership(&first).await;
     let (_second_node, second) = join("b", &store).await;
+
     first.leave().await;
     assert_eq!(
         timeout(LEASE / 2, wait_for_leadership(&second)).await,
         Ok(base + 1)
     );
+
     sleep(LEASE).await;
     assert!(builder(&first_node).join(store).await.is_ok());
 }
@@ -208,12 +216,14 @@ async fn members_show_their_health_until_they_are_gone() {
         .register(check_fn("db", |_| async { false }).critical())
         .unwrap();
     sleep(Duration::from_secs(5)).await;
+
     let state = serde_json::to_value(cluster.state()).unwrap();
     assert_eq!((&state["id"], &state["leader"]), (&"a".into(), &"a".into()));
     assert_eq!(
         (&state["epoch"], &state["store"]),
         (&cluster.epoch().into(), &"healthy".into())
     );
+
     let member = &state["members"][1];
     assert_eq!(
         (&member["id"], &member["status"]),
@@ -242,6 +252,7 @@ async fn members_show_their_health_until_they_are_gone() {
     sleep(Duration::from_secs(5)).await;
     let back = ("b".to_owned(), CheckStatus::Healthy, true);
     assert_eq!(list(&cluster), [healthy.clone(), back]);
+
     restarted.begin_shutdown();
     sleep(Duration::from_secs(1)).await;
     crate::crash(&restarted).await;
@@ -271,6 +282,7 @@ async fn a_panic_of_the_election_fails_the_check() {
     let health = node("a");
     let cluster = builder(&health).join(store.clone()).await.unwrap();
     wait_for_leadership(&cluster).await;
+
     store.set(Fault::Panics);
     sleep(LEASE * 2).await;
     assert!(!cluster.is_leader());
@@ -285,9 +297,11 @@ async fn without_the_store_members_stay_ready_without_a_leader() {
     let health = node("a");
     let cluster = builder(&health).join(store.clone()).await.unwrap();
     let base = wait_for_leadership(&cluster).await;
+
     store.set(Fault::Unavailable);
     sleep(LEASE).await;
     assert!(!cluster.is_leader());
+
     sleep(LEASE * 3).await;
     let check = health.check_state("cluster").unwrap();
     assert_eq!(check.status(), CheckStatus::Unhealthy);
@@ -297,6 +311,7 @@ async fn without_the_store_members_stay_ready_without_a_leader() {
         cluster.members()[0].ready,
         "an outage of the store does not affect readiness"
     );
+
     store.set(Fault::None);
     assert_eq!(wait_for_leadership(&cluster).await, base + 1);
 }
@@ -311,6 +326,7 @@ async fn in_a_large_cluster_only_the_leader_reads_all_heartbeats() {
     }
     sleep(LEASE).await;
     store.count("list");
+
     members[50].1.begin_maintenance("new disk");
     sleep(LEASE).await;
     assert!(store.count("list") <= 4, "one in each interval");

@@ -28,6 +28,7 @@ async fn startup_errors_are_sentences_with_debug_too() {
     let spawn = |name, timeout| spawn_endless(&cluster, name, timeout, |_, _| async {});
     spawn("mail", LEASE).unwrap();
     let short = builder(&node("b")).lease(Duration::from_millis(7));
+
     let errors: Vec<(Box<dyn Error>, &str)> = vec![
         (
             short.join(store.clone()).await.unwrap_err().into(),
@@ -57,6 +58,7 @@ async fn startup_errors_are_sentences_with_debug_too() {
             "RateCheck",
         ),
     ];
+
     for (error, fact) in errors {
         let text = format!("{error:?}");
         assert_eq!(text, error.to_string());
@@ -70,8 +72,10 @@ async fn the_start_and_the_end_of_a_term_take_one_line_each() {
     let _captured = log.capture();
     let (health, store) = (node("a"), FaultyStore::default());
     let cluster = builder(&health).join(store.clone()).await.unwrap();
+
     let first = wait_for_leadership(&cluster).await;
     assert_one_line(&log, &first.to_string(), &["became the leader"]);
+
     cluster.step_down();
     sleep(LEASE * 2).await;
     store.set(Fault::Unavailable);
@@ -89,6 +93,7 @@ async fn each_failed_job_takes_one_line_with_its_error() {
     let _captured = log.capture();
     let (_health, cluster) = join("a", &MemoryStore::new()).await;
     wait_for_leadership(&cluster).await;
+
     // The first one degrades the check, and the second one does not change it.
     for (name, error) in [("mail", "no route"), ("import", "no such table")] {
         let job = Job::every(name, LEASE * 100, move |_| async move { Err(error.into()) });
@@ -108,12 +113,15 @@ async fn the_leader_logs_a_member_that_falls_silent_and_not_one_that_leaves() {
     let (_second_node, second) = join("second", &store).await;
     let _third = join("third", &store).await;
     sleep(LEASE * 2).await;
+
     second.leave().await;
     let _fourth = join("fourth", &store).await;
     sleep(LEASE * 2).await;
+
     crash(&first_node).await;
     sleep(LEASE * 5).await;
     assert_one_line(&log, "a member fell silent", &["first"]);
+
     let _restarted = join("first", &store).await;
     sleep(LEASE * 2).await;
     assert_one_line(&log, "a member fell silent", &["first"]);
@@ -143,6 +151,7 @@ async fn a_takeover_says_that_a_round_was_interrupted() {
     let (first_node, first) = join("a", &store).await;
     first.spawn_job(job()).unwrap();
     sleep(LEASE).await;
+
     let (_second_node, second) = join("b", &store).await;
     second.spawn_job(job()).unwrap();
     crash(&first_node).await;
@@ -161,10 +170,12 @@ async fn a_fault_that_returns_is_logged_while_another_problem_degrades_the_check
     let (health, store) = (node("a"), MemoryStore::new());
     let cluster = builder(&health).size(3).join(store.clone()).await.unwrap();
     sleep(LEASE * 3).await;
+
     let job = Job::every("mail", LEASE * 100, |_| async { Err("no route".into()) });
     cluster.spawn_job(job.timeout(LEASE)).unwrap();
     let (_second_node, second) = join("b", &store).await;
     sleep(LEASE * 5).await;
+
     second.leave().await;
     sleep(LEASE * 5).await;
     let mut opened = log.lines_with("opened an incident");
@@ -186,6 +197,7 @@ async fn an_incident_is_logged_even_if_another_problem_mentions_its_check() {
     });
     first.spawn_job(job.timeout(LEASE)).unwrap();
     sleep(LEASE * 3).await;
+
     let (second_node, _second) = join("b", &store).await;
     for node in [&first_node, &second_node] {
         let db = health_core::check_fn("db", |_| async { false });
@@ -201,6 +213,7 @@ async fn a_member_that_leaves_takes_its_check_along_without_a_warning() {
     let _captured = log.capture();
     let (health, cluster) = join("a", &MemoryStore::new()).await;
     sleep(LEASE * 20).await;
+
     cluster.leave().await;
     assert!(health.check_state("cluster").is_none());
     sleep(LEASE * 20).await;

@@ -23,6 +23,7 @@ async fn the_metrics_show_the_whole_cluster() {
     }
     clusters[0].expect_members(["a", "b", "c"]);
     sleep(Duration::from_secs(3)).await;
+
     let mut samples = Vec::new();
     for metric in extension_metrics(&nodes[0]) {
         for sample in metric.samples {
@@ -30,6 +31,7 @@ async fn the_metrics_show_the_whole_cluster() {
             samples.push(format!("{}{{{label}}} {}", metric.name, sample.value));
         }
     }
+
     let epoch = format!("health_cluster_epoch{{}} {}", clusters[0].epoch().unwrap());
     assert_eq!(
         samples,
@@ -65,9 +67,11 @@ async fn an_endless_job_keeps_its_counts_through_a_restart_and_a_new_term() {
         }
     });
     added.unwrap();
+
     sleep(LEASE * 2).await;
     cluster.step_down();
     sleep(LEASE * 4).await;
+
     let mut metrics = extension_metrics(&health).into_iter();
     let metric = metrics.find(|metric| metric.name == "health_cluster_job_attempts_total");
     let expected = Metric::counter("", "").series(

@@ -29,6 +29,7 @@ impl Replica {
             .join(store.clone())
             .await
             .unwrap();
+
         let db = ReporterSpec::new("db").critical();
         let db = health
             .register_reporter(db.readiness_budget(Budget::new(0.3)))
@@ -57,6 +58,7 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
         Replica::join("b", &store).await,
         Replica::join("c", &store).await,
     ];
+
     let wait = async |what, holds: &dyn Fn() -> bool| {
         let waited = tokio::time::timeout(WAIT_LIMIT, until_async(what, holds)).await;
         assert!(
@@ -65,6 +67,7 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
             log.text()
         );
     };
+
     let [a, b, c] = &replicas;
     let know_each_other = || {
         replicas
@@ -72,20 +75,24 @@ async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
             .all(|replica| replica.cluster.members().len() == 3)
     };
     wait("all members", &know_each_other).await;
+
     store.set(Fault::Unavailable);
     wait("the end of the term", &|| {
         a.cluster.state().leader.is_none()
     })
     .await;
+
     a.db.set_unhealthy("connection refused");
     wait("`a` to become unready", &|| !a.is_ready()).await;
     let failure = CriticalFailure::new("", "db", "");
     let permitted = extension_guards(&a.health)[0].permit(&failure).await;
     assert!(permitted.is_ok(), "{permitted:?}");
+
     b.db.set_unhealthy("connection refused");
     c.db.set_unhealthy("connection refused");
     let all_are_ready = || replicas.iter().all(Replica::is_ready);
     wait("all members to be ready", &all_are_ready).await;
+
     let is_logged = || {
         let lines = log.lines_with("opened an incident");
         lines
@@ -104,6 +111,7 @@ async fn a_wrong_address_degrades_the_check_before_an_outage() {
         .listen_for_peers("127.0.0.1:0")
         .advertise("127.0.0.1:1");
     let _b = builder.join(store).await.unwrap();
+
     eventually("the check to name the peer", || {
         let message = a
             .health
@@ -124,6 +132,7 @@ async fn a_member_without_a_listener_works_beside_one_with_it() {
     let b = node("b");
     let builder = crate::builder(&b).interval(Duration::from_millis(200));
     let cluster = builder.join(store).await.unwrap();
+
     tokio::time::sleep(Duration::from_secs(30)).await;
     for health in [&a.health, &b] {
         let check = health.check_state("cluster").unwrap();
@@ -132,6 +141,7 @@ async fn a_member_without_a_listener_works_beside_one_with_it() {
             "{check:?}"
         );
     }
+
     a.cluster.leave().await;
     crate::wait_for_leadership(&cluster).await;
 }

@@ -29,6 +29,7 @@ async fn the_leader_acts_once_per_cooldown_across_a_failover() {
             .register_reporter(ReporterSpec::new("memory"))
             .unwrap();
         memory.set_healthy();
+
         let runs = runs.clone();
         let scale = move |_| {
             runs.fetch_add(1, Ordering::Relaxed);
@@ -39,6 +40,7 @@ async fn the_leader_acts_once_per_cooldown_across_a_failover() {
             .unwrap();
         members.push((health, cluster, memory));
     }
+
     for (failing, ratio, expected) in [(0, 0.25, 0), (1, 0.5, 1), (2, 0.75, 1), (3, 1.0, 2)] {
         members
             .iter()
@@ -46,6 +48,7 @@ async fn the_leader_acts_once_per_cooldown_across_a_failover() {
             .inspect(|member| member.1.step_down());
         members[failing].2.set_unhealthy("full");
         sleep(MINUTE).await;
+
         let metrics = extension_metrics(&members[0].0);
         let metric = metrics
             .iter()
@@ -75,6 +78,7 @@ async fn a_faulty_action_harms_nothing() {
             cluster.register_recovery(panics()).is_err(),
             "there is no such check"
         );
+
         health
             .register(check_fn("memory", |_| async { false }))
             .unwrap();
@@ -83,6 +87,7 @@ async fn a_faulty_action_harms_nothing() {
             .unwrap();
         let never_runs = Recovery::on_exhaustion("load", |_| pending());
         assert!(cluster.register_recovery(never_runs).is_err());
+
         cluster.register_recovery(recovery).unwrap();
         sleep(MINUTE).await;
         let row = &crate::table(&health, "Recovery")[0];
@@ -113,6 +118,7 @@ async fn a_change_of_weight_is_one_log_line_and_no_audit_entry() {
     }
     let agent = members[0].1.serve_agent("127.0.0.1:0").await.unwrap();
     sleep(MINUTE).await;
+
     let log = Log::default();
     let _capture = log.capture();
     for _ in 0..2 {
@@ -120,6 +126,7 @@ async fn a_change_of_weight_is_one_log_line_and_no_audit_entry() {
         stream.read_to_string(&mut response).await.unwrap();
         assert_eq!(response, "50%\n");
     }
+
     assert_eq!(log.lines_with("weight=50").len(), 1);
     // Each audit entry is logged too.
     assert_eq!(log.lines_with("health::audit"), [""; 0]);

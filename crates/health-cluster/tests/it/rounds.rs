@@ -71,10 +71,12 @@ impl Fleet {
             .lock()
             .unwrap()
             .push(format!("{member}@{minute}"));
+
         for _ in 0..12 {
             sleep(SECOND * 10).await;
             round.proceed()?;
         }
+
         let plan = *self.plan.lock().unwrap();
         match plan {
             Plan::Succeed => {
@@ -140,8 +142,10 @@ async fn a_failed_round_is_repeated_with_backoff_and_is_reported_until_it_succee
         let (b, _) = fleet.join("b", PERIOD).await;
         let web = node("web");
         Cluster::join(&web, fleet.store.clone()).await.unwrap();
+
         fleet.at_minute(16).await;
         assert!(a.is_leader());
+
         sleep(SECOND * 50).await;
         crash(&a_node).await;
         *fleet.plan.lock().unwrap() = Plan::Succeed;
@@ -150,6 +154,7 @@ async fn a_failed_round_is_repeated_with_backoff_and_is_reported_until_it_succee
             assert_degraded(&web, &message);
             sleep(SECOND / 2).await;
         }
+
         // The failure is reported throughout the takeover, and while `b` repeats the round.
         while !fleet.has_succeeded.load(Ordering::Relaxed) {
             assert_degraded(&b, &failure);
@@ -161,6 +166,7 @@ async fn a_failed_round_is_repeated_with_backoff_and_is_reported_until_it_succee
             sleep(SECOND / 2).await;
         }
         assert!(fleet.begin.elapsed() > MINUTE * 18);
+
         fleet.at_minute(28).await;
         assert_eq!(fleet.starts(), starts);
         for node in [b, web] {
@@ -184,12 +190,14 @@ async fn the_third_loss_pauses_a_job_and_a_planned_handover_is_no_loss() {
         let fleet = Fleet::new(Plan::Succeed);
         let (mut leader, _) = fleet.join("a", PERIOD).await;
         let mut former = Vec::new();
+
         for (minute, name) in (1..).zip(["b", "c", "d"]) {
             let spec = ReporterSpec::new(format!("db-{minute}")).critical();
             let db = leader.register_reporter(spec).unwrap();
             db.set_healthy();
             fleet.at_minute(minute).await;
             let (next, _) = fleet.join(name, PERIOD).await;
+
             match event {
                 "crash" => crash(&leader).await,
                 "failing check" => db.set_unhealthy("no route"),
@@ -201,16 +209,19 @@ async fn the_third_loss_pauses_a_job_and_a_planned_handover_is_no_loss() {
                     leader.stop().await;
                 }
             }
+
             // Otherwise the budget would keep the next leader ready.
             sleep(SECOND * 45).await;
             leader.stop().await;
             former.push(db);
             leader = next;
         }
+
         fleet.at_minute(4).await;
         let message = leader.check_state("cluster").unwrap().message().to_owned();
         let is_reported = message.contains("`import` was interrupted 3 times");
         assert_eq!(is_reported, starts == PAUSED, "{event}: {message}");
+
         fleet.at_minute(22).await;
         assert_eq!(fleet.starts(), starts, "{event}");
         assert_healthy(&leader);
@@ -224,6 +235,7 @@ async fn a_frequent_job_resumes_soon_after_a_brownout_of_the_store() {
     for (brownout, wait) in [(5, 2), (10, 3), (30, 12)] {
         let fleet = Fleet::new(Plan::Succeed);
         let _member = fleet.join("a", SECOND * 10).await;
+
         while fleet.begin.elapsed() < MINUTE * brownout {
             sleep(SECOND * 40).await;
             fleet.store.set(Fault::Unavailable);
@@ -231,6 +243,7 @@ async fn a_frequent_job_resumes_soon_after_a_brownout_of_the_store() {
             fleet.store.set(Fault::None);
         }
         assert!(!fleet.has_succeeded.load(Ordering::Relaxed));
+
         // The member must first lead again, and a round takes two minutes.
         sleep(MINUTE * wait + SECOND * 150).await;
         assert!(
@@ -252,10 +265,12 @@ async fn a_round_succeeds_within_one_pause_after_an_outage_that_all_members_shar
         db.set_healthy();
         members.push((health, db));
     }
+
     fleet.at_minute(1).await;
     for (_, db) in &members {
         db.set_unhealthy("no route");
     }
+
     fleet.at_minute(7).await;
     *fleet.plan.lock().unwrap() = Plan::Succeed;
     for (_, db) in &members {
@@ -273,6 +288,7 @@ async fn a_round_that_blocks_its_thread_is_lost_because_its_member_steps_down() 
     let store = FaultyStore::default();
     let builder = crate::builder(&node("a"));
     let a = builder.join(store.clone()).await.unwrap();
+
     let (_release, block) = crate::blocker();
     let job = Job::every("import", PERIOD, move |_| {
         let block = block.clone();
@@ -281,6 +297,7 @@ async fn a_round_that_blocks_its_thread_is_lost_because_its_member_steps_down() 
         }
     });
     a.spawn_job(job.timeout(SECOND)).unwrap();
+
     let is_lost = async || {
         let record = store.records.get("job/import").await.unwrap();
         record.is_some_and(|record| String::from_utf8_lossy(&record.value).contains("\"lost\""))
@@ -307,6 +324,7 @@ async fn a_round_that_hears_of_a_shutdown_first_is_handed_over() {
     });
     a.spawn_job(job.timeout(TIMEOUT)).unwrap();
     sleep(SECOND * 5).await;
+
     let (b, _) = fleet.join("b", PERIOD).await;
     sleep(SECOND * 5).await;
     assert_eq!(fleet.starts(), "b@0");
@@ -324,10 +342,12 @@ async fn an_ordinary_deployment_of_a_frequent_job_reports_nothing() {
             Ok(round.proceed()?)
         });
         cluster.spawn_job(job.timeout(SECOND * 2)).unwrap();
+
         for _ in 0..205 {
             sleep(SECOND / 10).await;
             assert_healthy(&health);
         }
+
         health.stop().await;
         sleep(SECOND * 30).await;
     }
@@ -339,11 +359,13 @@ async fn a_round_waits_until_its_start_is_stored_and_a_handover_until_the_result
     fleet.store.set(Fault::RefusesJobs);
     let (_a_node, a) = fleet.join("a", PERIOD).await;
     let (b, _) = fleet.join("b", PERIOD).await;
+
     fleet.at_minute(3).await;
     assert_degraded(
         &b,
         "`import` cannot store its start (permission denied) on `a`",
     );
+
     fleet.store.set(Fault::None);
     fleet.at_minute(4).await;
     assert_healthy(&b);
@@ -362,6 +384,7 @@ async fn a_result_that_cannot_be_stored_does_not_keep_a_stopping_member_from_rel
     let fleet = Fleet::new(Plan::Succeed);
     let (a, _) = fleet.join("a", PERIOD).await;
     let (_b_node, b) = fleet.join("b", PERIOD).await;
+
     fleet.store.set(Fault::RefusesJobs);
     fleet.at_minute(3).await;
     a.stop().await;
@@ -375,6 +398,7 @@ async fn a_short_period_stores_only_changes_and_does_not_flood_the_log() {
     let _captured = log.capture();
     let (health, store) = (node("a"), FaultyStore::default());
     let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+
     let mut rounds = 0..;
     let job = Job::every("poll", SECOND, move |_| {
         let fails = (100..200).contains(&rounds.next().unwrap());
@@ -387,6 +411,7 @@ async fn a_short_period_stores_only_changes_and_does_not_flood_the_log() {
         }
     });
     cluster.spawn_job(job.timeout(TIMEOUT)).unwrap();
+
     let mut versions = Vec::new();
     for second in 0..300 {
         sleep(SECOND).await;
@@ -398,6 +423,7 @@ async fn a_short_period_stores_only_changes_and_does_not_flood_the_log() {
             _ => {}
         }
     }
+
     versions.dedup();
     // The first result, the first failure, and the next success. The first start was replaced at once.
     assert_eq!(versions.len(), 3);
@@ -425,6 +451,7 @@ async fn the_metrics_the_page_and_a_new_leader_show_the_last_result() {
     let (a_node, a) = fleet.join("a", PERIOD).await;
     let (b_node, _) = fleet.join("b", PERIOD).await;
     fleet.at_minute(3).await;
+
     let value = |node: &Health, name: &str, labels: &str| {
         let metric = extension_metrics(node)
             .into_iter()
@@ -434,10 +461,12 @@ async fn the_metrics_the_page_and_a_new_leader_show_the_last_result() {
             .find(|sample| format!("{:?}", sample.labels) == labels)
             .map(|sample| sample.value)
     };
+
     let succeeded = r#"[("job_name", "import"), ("result", "succeeded")]"#;
     let counts =
         [&a_node, &b_node].map(|node| value(node, "health_cluster_job_rounds_total", succeeded));
     assert_eq!(counts, [Some(1.0), Some(0.0)]);
+
     let labels = r#"[("job_name", "import")]"#;
     let failing = || value(&b_node, "health_cluster_job_failing", labels);
     assert_eq!(failing(), Some(0.0));
@@ -448,6 +477,7 @@ async fn the_metrics_the_page_and_a_new_leader_show_the_last_result() {
     assert_eq!(row.name, "import");
     let succeeded = time(row, "last success");
     assert!(time(row, "next attempt") > succeeded, "{row:?}");
+
     let succeeded = humantime::format_rfc3339_seconds(succeeded);
     let result = format!("the last round succeeded at {succeeded}");
     a.step_down();
@@ -457,6 +487,7 @@ async fn the_metrics_the_page_and_a_new_leader_show_the_last_result() {
     *fleet.plan.lock().unwrap() = Plan::Fail;
     fleet.at_minute(23).await;
     assert_eq!(failing(), Some(1.0));
+
     // A follower also learns when the attempt after a second failure is due.
     let message = |node: &Health| crate::table(node, "Jobs")[0].message.clone();
     let first = message(&a_node);
@@ -477,6 +508,7 @@ async fn a_period_or_a_timeout_of_zero_is_refused_and_the_longest_ones_work() {
         let job = Job::every("import", period, |_| async {}).timeout(timeout);
         assert_eq!(cluster.spawn_job(job).is_ok(), is_valid);
     }
+
     sleep(MINUTE).await;
     let due = time(&crate::table(&health, "Jobs")[0], "next attempt");
     let due = humantime::format_rfc3339_seconds(due).to_string();
@@ -491,6 +523,7 @@ async fn two_failing_jobs_do_not_keep_a_good_one_from_its_turn() {
         let job = Job::every(name, MINUTE, |_| pending::<()>());
         cluster.spawn_job(job.timeout(MINUTE * 2)).unwrap();
     }
+
     // Each round is lost twice, so all three take turns.
     for _ in 0..2 {
         sleep(SECOND * 15).await;
@@ -498,6 +531,7 @@ async fn two_failing_jobs_do_not_keep_a_good_one_from_its_turn() {
         sleep(SECOND * 20).await;
         fleet.store.set(Fault::None);
     }
+
     fleet.at_minute(15).await;
     // The shorter timeouts go first, but only once.
     assert_eq!(fleet.starts(), "a@0 a@0 a@7");

@@ -46,6 +46,7 @@ impl Engine {
         let Some(check) = self.checks.get_mut(index) else {
             return;
         };
+
         let spec = check.state.spec();
         let cause = check.state.cause;
         let is_logged_by_owner =
@@ -77,6 +78,7 @@ impl Engine {
                 (Probe::Live, _) => NodeStatus::Unhealthy,
                 (_, status) => status,
             };
+
             if let Some((from, count)) = filter.observe(to, now.mono) {
                 let probe = *probe;
                 changes.push(Change {
@@ -89,6 +91,7 @@ impl Engine {
                 });
             }
         }
+
         for change in changes {
             self.tell(change);
         }
@@ -149,11 +152,13 @@ fn check_change(check: &mut Entry, node: &Node, now: Now) -> Option<Change> {
         check.filter.skip();
         return None;
     }
+
     if check.filter.is_new() && state.is_healthy() {
         // The first healthy result only ends the wait for it.
         check.filter = FlapFilter::new(state.status);
     }
     let (from, count) = check.filter.observe(state.status, now.mono)?;
+
     let subject = Subject::Check {
         name: state.name().to_owned(),
         from,

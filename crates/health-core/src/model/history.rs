@@ -88,11 +88,13 @@ impl History {
             Some(last) if *last.message == *message => Arc::clone(&last.message),
             _ => message.into(),
         };
+
         let last_cause = self.entries.back().map(|last| last.cause);
         if last_cause == Some(Cause::Pending) && cause != Cause::Pending {
             self.scored = 0;
             self.points = 0;
         }
+
         if self.entries.len() >= self.bound
             && let Some(oldest) = self.entries.pop_front()
         {
@@ -104,6 +106,7 @@ impl History {
         }
         self.scored += 1;
         self.points += points(status);
+
         if self.entries.len() == self.entries.capacity() {
             // Doubles, but not beyond the bound.
             let more = self.entries.len().max(4);
@@ -212,6 +215,7 @@ mod tests {
                 "{q}"
             );
         }
+
         assert_eq!(history(3, &[]).latency_quantile(0.5), None);
     }
 

@@ -102,6 +102,7 @@ impl Redaction {
             out: String::new(),
             plain_until: 0,
         };
+
         let mut at = 0;
         while let Some(found) = rest_of(text, at).find([':', '=']) {
             let separator = at + found;
@@ -124,6 +125,7 @@ impl Redaction {
         if !self.is_secret(key) && !ends_with_key_parameter(before) {
             return None;
         }
+
         let value = after
             .strip_prefix("=>")
             .unwrap_or(rest_of(after, 1))
@@ -134,6 +136,7 @@ impl Redaction {
         if let Some(quoted) = quoted_span(value) {
             return Some(start + quoted.start..start + quoted.end);
         }
+
         let is_assignment = after.starts_with('=');
         let is_json = before.trim_end().ends_with('"')
             && value.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '[' | '{'));
@@ -143,6 +146,7 @@ impl Redaction {
         let is_header = key.ends_with("Authorization")
             || has_scheme(value) && (is_assignment || is_authorization || is_secret_header)
             || is_authorization && has_token(value);
+
         let length = if is_header {
             until(value, |c| matches!(c, '\n' | '\r')).len()
         } else if is_assignment || is_json || is_secret_header {
@@ -201,6 +205,7 @@ fn is_key_char(c: char) -> bool {
 fn quoted_span(value: &str) -> Option<Range<usize>> {
     let opened = value.trim_start_matches('\\');
     let quote = opened.chars().next().filter(|c| matches!(c, '"' | '\''))?;
+
     // In JSON within JSON, the closing quote is escaped as the opening one is.
     let is_nested = opened.len() < value.len();
     let mut is_escaped = false;
@@ -212,6 +217,7 @@ fn quoted_span(value: &str) -> Option<Range<usize>> {
     if is_nested {
         inner = inner.trim_end_matches('\\');
     }
+
     let start = value.len() - opened.len() + 1;
     Some(start..start + inner.len())
 }
@@ -222,6 +228,7 @@ fn unquoted_length(value: &str) -> usize {
     if value.starts_with("-----BEGIN") {
         return value.len();
     }
+
     let is_nested = value.starts_with(['[', '{']);
     let mut depth = 0_usize;
     let end = value.char_indices().find(|&(at, c)| {
@@ -272,6 +279,7 @@ fn mask_url(out: &mut Masked<'_>, colon: usize) -> usize {
     if start < out.plain_until {
         return start;
     }
+
     let rest = rest_of(out.text, start);
     let url = rest.get(..url_length(rest)).unwrap_or_default();
     let authority = until(url, |c| matches!(c, '/' | '?' | '#'));
@@ -281,6 +289,7 @@ fn mask_url(out: &mut Masked<'_>, colon: usize) -> usize {
         .map(|(_, after)| after)
         .filter(|after| !after.is_empty() || authority != url)
         .filter(|_| !authority.starts_with('['));
+
     let Some(last_at) = url.rfind('@') else {
         out.plain_until = start + url.len();
         // A password with a space.
@@ -290,6 +299,7 @@ fn mask_url(out: &mut Masked<'_>, colon: usize) -> usize {
             _ => start,
         };
     };
+
     let before = out.text.get(..colon).unwrap_or_default();
     let scheme = before.rsplit(|c: char| !c.is_alphanumeric()).next();
     let is_web = scheme.is_some_and(|scheme| ["http", "https", "ws", "wss"].contains(&scheme));

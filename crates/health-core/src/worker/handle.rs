@@ -299,12 +299,14 @@ impl Worker {
         let attempt = AttemptGuard::begin(shared, action);
         // A loop whose job ends at once must not starve the runtime.
         consume_budget().await;
+
         let ended = match shared.on_panic {
             OnPanic::Unwind => shared.run(job).await,
             OnPanic::FailAttempt => catch_panic(|| shared.run(job))
                 .await
                 .unwrap_or_else(|panic| Err(JobError::Panicked(panic))),
         };
+
         let (message, own_error) = match ended {
             Ok(value) => {
                 attempt.end(AttemptResult::Succeeded);
@@ -326,6 +328,7 @@ impl Worker {
                 (message.to_owned(), None)
             }
         };
+
         let redacted = shared.redaction.line(&message);
         tracing::warn!(worker = shared.name, error = redacted, "failed to {action}");
         Err(own_error.unwrap_or_else(|| redacted.into()))
@@ -356,6 +359,7 @@ impl Worker {
         if self.is_stopping() {
             return None;
         }
+
         let mut stopped = pin!(self.stopped());
         let mut work = pin!(work.into_future());
         poll_fn(|cx| match work.as_mut().poll(cx) {
@@ -434,6 +438,7 @@ impl Shared {
             if cancelled.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(JobError::Cancelled));
             }
+
             let _polled = PollGuard::new(&self.polled_jobs);
             let result = job.as_mut().poll(cx);
             result.map_err(|error| JobError::Failed {
@@ -456,6 +461,7 @@ impl Owner {
         else {
             return pending().await;
         };
+
         let mut call_ended = pin!(call_ended.wait());
         poll_fn(|cx| {
             if holds_lease() {
@@ -533,6 +539,7 @@ mod tests {
             AttemptCounts::default(),
             holds_lease,
         );
+
         let mut has_acted = false;
         let job = async {
             HOLDS_LEASE.store(false, Ordering::Relaxed);

@@ -37,6 +37,7 @@ async fn credentials_are_removed_everywhere() {
     let _capture = log.capture();
     let health = Health::builder().secret_key("shibboleth").build();
     let mut events = health.subscribe();
+
     let url = format!("postgres://app:{SECRET}@db/x");
     let planted = [
         url.clone(),
@@ -47,6 +48,7 @@ async fn credentials_are_removed_everywhere() {
         format!("Shibboleth={SECRET}"),
         format!("line one\nredis://:{SECRET}@cache/0"),
     ];
+
     for (i, text) in planted.iter().enumerate() {
         let (message, error, panics) = (text.clone(), text.clone(), text.clone());
         let details = text.clone();
@@ -79,6 +81,7 @@ async fn credentials_are_removed_everywhere() {
             health.register(check.critical().tag("all")).unwrap();
         }
     }
+
     health.register_group(Group::tagged("all", "all")).unwrap();
     let part = health.register_reporter(ReporterSpec::new("part")).unwrap();
     health.start().unwrap();
@@ -86,15 +89,18 @@ async fn credentials_are_removed_everywhere() {
     part.report(Outcome::degraded(planted[2].clone()).with_error(planted[0].clone()));
     part.set_stopping(planted[3].clone());
     settle().await;
+
     let text = everything(&health, &mut events).await;
     health.stop().await;
     let logged = log.text();
+
     for (source, text) in [("reads", &text), ("log", &logged)] {
         let leak = text.lines().find(|line| line.contains(SECRET));
         assert_eq!(leak, None, "{source}");
         assert!(text.contains("***"), "{source}");
     }
     assert!(logged.contains("postgres://***@db/x") && logged.contains("host=db"));
+
     // The private error is for the log alone.
     assert!(!text.contains("refused: connect"));
     let states = format!("{:?}", check(&health, "error-1"));
@@ -108,6 +114,7 @@ async fn control_characters_are_replaced() {
     let log = Log::default();
     let _capture = log.capture();
     let health = Health::new();
+
     let nasty = "one\ntwo\r\nthree\u{1b}[31m\0\u{2028}\u{202e}four\tERROR forged";
     let check_it = check_fn("nasty", move |_| async move {
         Outcome::unhealthy(nasty)
@@ -117,6 +124,7 @@ async fn control_characters_are_replaced() {
     health.register(check_it).unwrap();
     health.start().unwrap();
     settle().await;
+
     let lines = log.lines_with("four");
     assert_eq!(lines.len(), 1, "{}", log.text());
     assert_eq!(log.lines_with("check=\"nasty\"").len(), 1);
@@ -124,6 +132,7 @@ async fn control_characters_are_replaced() {
         !log.text()
             .contains(['\u{1b}', '\0', '\u{2028}', '\u{202e}'])
     );
+
     let state = check(&health, "nasty");
     assert!(!state.message().contains(char::is_control));
     // Details are JSON, which escapes what a line must not hold.

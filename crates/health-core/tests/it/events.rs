@@ -44,6 +44,7 @@ async fn events_are_in_order() {
     let mut events = health.subscribe();
     let manual = ManualCheck::new(Outcome::healthy);
     health.register(manual.check("db").critical()).unwrap();
+
     health.start().unwrap();
     health.run_now("db").await.unwrap();
     manual.set(|| Outcome::unhealthy("down"));
@@ -52,6 +53,7 @@ async fn events_are_in_order() {
     health.unregister("db").unwrap();
     health.stop().await;
     drop(health);
+
     let mut received = Vec::new();
     let mut counter = EventCounter::default();
     while let Some(event) = events.next().await {
@@ -66,6 +68,7 @@ async fn events_are_in_order() {
             _ => unreachable!(),
         });
     }
+
     assert_eq!(counter.events, counter.last.unwrap(), "consecutive from 1");
     assert_eq!(
         received,
@@ -103,6 +106,7 @@ async fn missed_events_are_counted_and_come_with_the_present_report() {
     let part = health.register_reporter(ReporterSpec::new("part")).unwrap();
     health.start().unwrap();
     let mut events = health.subscribe();
+
     let (mut counter, mut reports) = (EventCounter::default(), 0);
     for burst in [1, 100, 1000, 3, 5000] {
         for _ in 0..burst {
@@ -113,6 +117,7 @@ async fn missed_events_are_counted_and_come_with_the_present_report() {
         for _ in 0..burst % 300 {
             counter.take(&events.next().await.unwrap());
         }
+
         if let Some(report) = counter.report.take() {
             reports += 1;
             let state = report.check("part").unwrap();
@@ -120,6 +125,7 @@ async fn missed_events_are_counted_and_come_with_the_present_report() {
             assert_eq!(state.message(), format!("burst {burst}"));
         }
     }
+
     health.stop().await;
     drop((part, health));
     while let Some(event) = events.next().await {
@@ -158,11 +164,14 @@ async fn a_slow_hung_or_panicking_subscriber_delays_nothing() {
         .register(metered("brisk", &meter, || async {}).interval(secs(1)))
         .unwrap();
     let part = health.register_reporter(ReporterSpec::new("part")).unwrap();
+
     settle().await;
     assert_eq!(brisk.lock().unwrap().events, 0, "not started yet");
+
     health.start().unwrap();
     sleep(secs(600)).await;
     meter.assert_cadence("brisk", secs(1), 597);
+
     part.set_unhealthy("in the end");
     sleep(secs(3600)).await;
 
@@ -205,6 +214,7 @@ async fn a_spawned_task_runs_from_the_start_to_the_stop() {
         if !early {
             health.start().unwrap();
         }
+
         let (ended, mut events) = (Arc::clone(&ended), health.subscribe());
         let events_seen = Arc::new(Mutex::new(0));
         let count = Arc::clone(&events_seen);
@@ -214,6 +224,7 @@ async fn a_spawned_task_runs_from_the_start_to_the_stop() {
             }
             drop(ended);
         });
+
         if early {
             settle().await;
             assert_eq!(*events_seen.lock().unwrap(), 0, "before the start");
@@ -223,9 +234,11 @@ async fn a_spawned_task_runs_from_the_start_to_the_stop() {
             assert!(*events_seen.lock().unwrap() > 0);
         }
     }
+
     health.spawn(async { resume_unwind(Box::new("its panic is its own")) });
     settle().await;
     assert_eq!(Arc::strong_count(&ended), 3);
+
     health.stop().await;
     assert_eq!(Arc::strong_count(&ended), 1);
 }

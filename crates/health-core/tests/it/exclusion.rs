@@ -36,6 +36,7 @@ async fn excluded_checks_count_as_healthy() {
             .register_group(Group::listed("all", ["a", "b", "c"]).aggregation(aggregation))
             .unwrap();
         health.start().unwrap();
+
         for part in parts
             .iter()
             .zip(["a", "b", "c"])
@@ -43,6 +44,7 @@ async fn excluded_checks_count_as_healthy() {
         {
             part.0.set_unhealthy("gone");
         }
+
         let excluded = names(excluded);
         assert_eq!(
             passes_without(&health, Probe::Ready, &excluded),
@@ -62,8 +64,10 @@ async fn a_check_without_a_result_does_not_fail_liveness() {
             .register_reporter(ReporterSpec::new(name).live())
             .unwrap()
     });
+
     health.start().unwrap();
     assert!(health.verdict(Probe::Live).passing);
+
     failing.set_unhealthy("deadlock");
     assert!(!health.verdict(Probe::Live).passing);
     assert!(passes_without(&health, Probe::Live, &names(&["failing"])));
@@ -85,8 +89,10 @@ async fn a_node_that_is_starting_or_stopping_never_passes() {
     let (health, parts) = node();
     let passes = |probe| passes_without(&health, probe, &names(&["a", "b", "c"]));
     assert!(!passes(Probe::Ready) && passes(Probe::Live) && !passes(Probe::Startup));
+
     health.start().unwrap();
     assert!(passes(Probe::Ready) && passes(Probe::Startup));
+
     health_core::integration::begin_shutdown_deferring_logs(&health, std::time::Duration::ZERO)
         .write();
     assert!(!passes(Probe::Ready) && !passes(Probe::Health) && passes(Probe::Startup));

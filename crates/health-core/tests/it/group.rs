@@ -34,6 +34,7 @@ async fn by_tag_and_by_list() {
     health
         .register_group(Group::listed("pair", ["cache", "db-1"]))
         .unwrap();
+
     assert_eq!(
         health.register_group(Group::tagged("storage", "x")),
         Err(Error::Taken("storage".into()))
@@ -42,10 +43,12 @@ async fn by_tag_and_by_list() {
         health.register_group(Group::tagged("not a name", "x")),
         Err(Error::InvalidName(_))
     ));
+
     health.register(part("cache", Status::Degraded)).unwrap();
     health.register(part("queue", Status::Unhealthy)).unwrap();
     let shard = ReporterSpec::new("shard").critical().tag("db");
     let shard = health.register_reporter(shard).unwrap();
+
     health.start().unwrap();
     shard.set_healthy();
     settle().await;
@@ -64,15 +67,20 @@ async fn by_tag_and_by_list() {
     );
     settle().await;
     assert_eq!(verdict(&health, "storage"), NodeStatus::Unhealthy);
+
     health.disable("db-2").unwrap();
     assert_eq!(verdict(&health, "storage"), NodeStatus::Healthy);
+
     health.enable("db-2").unwrap();
     settle().await;
     assert_eq!(verdict(&health, "storage"), NodeStatus::Unhealthy);
+
     health.unregister("db-2").unwrap();
     assert_eq!(verdict(&health, "storage"), NodeStatus::Healthy);
+
     shard.set_unhealthy("full");
     assert_eq!(verdict(&health, "storage"), NodeStatus::Unhealthy);
+
     let report = health.group_report("storage").unwrap();
     let names: Vec<_> = report.checks.iter().map(|check| check.name()).collect();
     assert_eq!(names, ["db-1", "shard"]);
@@ -84,6 +92,7 @@ async fn by_tag_and_by_list() {
     // A group that is added later counts the present results.
     health.register_group(Group::tagged("late", "db")).unwrap();
     assert_eq!(verdict(&health, "late"), NodeStatus::Unhealthy);
+
     let refused = health.register_group(Group::listed("later", ["unknown"]));
     let Err(Error::UnknownMember { group, check, .. }) = refused else {
         panic!("{refused:?}");
@@ -112,6 +121,7 @@ async fn aggregations() {
             health.register_group(group).unwrap();
             health.start().unwrap();
             settle().await;
+
             // Without checks a node is healthy, and a group is not.
             let of_group = if row.is_empty() { U } else { expected };
             assert_eq!(verdict(&health, "g"), of_group, "{name} of {row:?}");
@@ -145,6 +155,7 @@ async fn a_group_in_which_no_check_counts_is_unhealthy() {
     health.register(shown).unwrap();
     health.start().unwrap();
     settle().await;
+
     for group in health.group_names() {
         assert_eq!(verdict(&health, &group), U, "{group}");
         let message = message(&health, &group);
@@ -164,28 +175,35 @@ async fn a_group_in_which_no_check_counts_is_unhealthy() {
         NodeStatus::Unhealthy,
         "its first result is pending"
     );
+
     settle().await;
     assert_eq!(verdict(&health, "storage"), H);
     settle().await;
     assert_eq!(verdict(&health, "storage"), H);
+
     health.replace(member()).unwrap();
     assert_eq!(
         verdict(&health, "storage"),
         H,
         "its first result is pending"
     );
+
     // Also before that result.
     health.disable("db").unwrap();
     assert_eq!(verdict(&health, "storage"), U);
+
     health.enable("db").unwrap();
     settle().await;
     assert_eq!(verdict(&health, "storage"), H);
+
     health.disable("db").unwrap();
     assert_eq!(verdict(&health, "storage"), U);
+
     health.enable("db").unwrap();
     settle().await;
     health.replace(part("db", Status::Healthy)).unwrap();
     assert_eq!(verdict(&health, "storage"), U, "it lost its tag");
+
     health.replace(member()).unwrap();
     settle().await;
     health.unregister("db").unwrap();
@@ -204,6 +222,7 @@ async fn a_quorum_of_more_checks_than_there_are_is_unhealthy() {
             .register(part(name, Status::Healthy).tag("db"))
             .unwrap();
     }
+
     health.start().unwrap();
     settle().await;
     assert_eq!(verdict(&health, "three"), U);
@@ -212,6 +231,7 @@ async fn a_quorum_of_more_checks_than_there_are_is_unhealthy() {
         "2 checks; at least 3 are required"
     );
     assert_eq!(verdict(&health, "none"), H);
+
     for name in ["a", "b"] {
         health
             .replace(part(name, Status::Unhealthy).tag("db"))
@@ -236,6 +256,7 @@ async fn a_failing_group_does_not_pass_if_all_checks_are_excluded() {
     health.register(shown).unwrap();
     health.start().unwrap();
     settle().await;
+
     let passes = |excluded: &[&str]| {
         health_core::integration::group_verdict_without(&health, "storage", &names(excluded))
             .map(|verdict| verdict.passing)
@@ -255,6 +276,7 @@ async fn a_score_depends_on_the_history() {
     health.register_group(scored).unwrap();
     health.start().unwrap();
     settle().await;
+
     let mut observed = Vec::new();
     for healthy in [true, true, true, false, false, true, true, true] {
         manual.set(move || healthy.into());
@@ -306,8 +328,10 @@ async fn probes_count_their_own_checks_with_the_impact_that_was_set() {
     health.register(shared).unwrap();
     health.start().unwrap();
     settle().await;
+
     let statuses = || [Probe::Health, Probe::Ready, Probe::Live].map(|p| health.verdict(p).status);
     assert_eq!(statuses(), [U, U, H]);
+
     health
         .replace(
             part("shared", Status::Unhealthy)
@@ -321,12 +345,14 @@ async fn probes_count_their_own_checks_with_the_impact_that_was_set() {
         [D, D, U],
         "a non-critical check is critical for liveness"
     );
+
     health
         .replace(part("shared", Status::Unhealthy).informational())
         .unwrap();
     settle().await;
     assert_eq!(statuses(), [H, H, H]);
     assert_eq!(&*health.report().message, "no checks");
+
     let only_live = health_core::Probes::NONE.with(Probe::Live);
     health
         .replace(part("shared", Status::Unhealthy).probes(only_live))

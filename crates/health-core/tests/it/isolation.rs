@@ -15,6 +15,7 @@ async fn two_nodes_are_independent() {
             .register(metered("db", meter, || async {}).interval(secs(1)))
             .unwrap();
     }
+
     let mut events = two.subscribe();
     let first = one
         .register_reporter(ReporterSpec::new("part").critical())
@@ -22,6 +23,7 @@ async fn two_nodes_are_independent() {
     let second = two
         .register_reporter(ReporterSpec::new("part").critical())
         .unwrap();
+
     one.start().unwrap();
     first.set_unhealthy("ssn=123");
     settle().await;
@@ -30,11 +32,13 @@ async fn two_nodes_are_independent() {
         (Lifecycle::Running, Lifecycle::Starting)
     );
     assert_eq!((meters[0].runs(), meters[1].runs()), (1, 0));
+
     two.start().unwrap();
     second.set_degraded("ssn=123");
     assert_eq!(check(&one, "part").message(), "ssn=***");
     assert_eq!(check(&two, "part").message(), "ssn=123");
     assert!(!one.verdict(Probe::Ready).passing && two.verdict(Probe::Ready).passing);
+
     one.unregister("db").unwrap();
     one.begin_shutdown();
     one.stop().await;
@@ -44,6 +48,7 @@ async fn two_nodes_are_independent() {
     assert_eq!(two.report().checks.len(), 2);
     assert_eq!(&*two.report().node_id, "two");
     meters[1].assert_cadence("db", secs(1), 97);
+
     let mut last = 1;
     while let Ok(Some(event)) = tokio::time::timeout(secs(0), events.next()).await {
         assert_eq!(event.seq, last + 1, "each node numbers its own events");
@@ -63,6 +68,7 @@ async fn two_nodes_can_share_a_check() {
         health.register(shared.interval(secs(1))).unwrap();
         health.start().unwrap();
     }
+
     sleep(ms(10_500)).await;
     one.stop().await;
     sleep(secs(10)).await;

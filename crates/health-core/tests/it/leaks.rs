@@ -14,6 +14,7 @@ fn busy(held: &Arc<()>, gate: &Gate) -> Health {
     let health = Health::new();
     let mut events = health.subscribe();
     health.spawn(async move { while events.next().await.is_some() {} });
+
     for i in 0..20 {
         let (held, gate) = (Arc::clone(held), gate.clone());
         let check: Registration = match i % 5 {
@@ -42,6 +43,7 @@ fn busy(held: &Arc<()>, gate: &Gate) -> Health {
             .register(check.timeout(ms(20)).interval(ms(10)))
             .unwrap();
     }
+
     health.start().unwrap();
     health
 }
@@ -53,6 +55,7 @@ async fn no_task_and_no_check_outlives_its_node() {
         let (held, gate) = (Arc::new(()), Gate::default());
         let _end = gate.open_on_drop();
         let before = metrics.num_alive_tasks();
+
         let mut health = Some(busy(&held, &gate));
         if end == "unstarted" {
             let fresh = Health::new();
@@ -67,6 +70,7 @@ async fn no_task_and_no_check_outlives_its_node() {
             sleep(secs(1)).await;
             assert!(metrics.num_alive_tasks() > before, "{end}");
         }
+
         if end.starts_with("stop") {
             health.as_ref().unwrap().stop().await;
             until_settled(end, || metrics.num_alive_tasks() == before).await;
@@ -79,6 +83,7 @@ async fn no_task_and_no_check_outlives_its_node() {
             settle().await;
             assert_eq!(metrics.num_alive_tasks(), before, "after the stop");
         }
+
         drop(health.take());
         gate.open();
         until_settled(end, || metrics.num_alive_tasks() == before).await;
@@ -94,9 +99,11 @@ async fn stop_drops_the_runs_in_progress() {
         let hung = metered(&format!("hung-{i}"), &meter, pending::<()>);
         health.register(hung.timeout(secs(3600))).unwrap();
     }
+
     health.start().unwrap();
     settle().await;
     assert_eq!(meter.inside(), 50);
+
     let start = tokio::time::Instant::now();
     health.stop().await;
     assert_eq!((meter.inside(), start.elapsed()), (0, secs(0)));
@@ -110,6 +117,7 @@ async fn a_cancelled_stop_still_ends_the_tasks() {
     let _end = gate.open_on_drop();
     let health = busy(&held, &gate);
     sleep(secs(1)).await;
+
     {
         let mut stop = Box::pin(health.stop());
         std::future::poll_fn(|cx| {
@@ -138,6 +146,7 @@ fn in_a_process_of_its_own() {
             .unwrap();
         let (held, gate) = (Arc::new(()), Gate::default());
         let end = gate.open_on_drop();
+
         runtime.block_on(async {
             let health = busy(&held, &gate);
             crate::support::until_async("it works", || {
@@ -147,14 +156,17 @@ fn in_a_process_of_its_own() {
             .await;
             health.stop().await;
         });
+
         drop((end, runtime));
         until("every check is dropped", || Arc::strong_count(&held) == 1);
     };
+
     round();
     let count = || (entries("/proc/self/task"), entries("/proc/self/fd"));
     // The main thread and this one.
     until("the first round's threads end", || count().0 == 2);
     let before = count();
+
     for _ in 0..5 {
         round();
     }

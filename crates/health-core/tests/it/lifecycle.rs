@@ -34,6 +34,7 @@ async fn it_runs_after_startup_checks_passed_and_critical_checks_have_a_result()
                 .probes(Probe::Startup),
         )
         .unwrap();
+
     let slow = check_fn("db", |_| async {
         sleep(secs(5)).await;
         Outcome::unhealthy("down")
@@ -41,6 +42,7 @@ async fn it_runs_after_startup_checks_passed_and_critical_checks_have_a_result()
     health
         .register(slow.interval(secs(1)).timeout(secs(60)).critical())
         .unwrap();
+
     health
         .register(check_fn("cache", |_| pending::<()>()).timeout(secs(5000)))
         .unwrap();
@@ -52,6 +54,7 @@ async fn it_runs_after_startup_checks_passed_and_critical_checks_have_a_result()
         .register_reporter(ReporterSpec::new("part").critical())
         .unwrap();
     assert_eq!(passing(&health), STARTING, "not started yet");
+
     health.start().unwrap();
     sleep(secs(20)).await;
     assert_eq!(passing(&health), STARTING);
@@ -62,6 +65,7 @@ async fn it_runs_after_startup_checks_passed_and_critical_checks_have_a_result()
     manual.set(|| Outcome::degraded("slow"));
     sleep(secs(2)).await;
     assert_eq!(passing(&health), STARTING, "the reporter has not reported");
+
     part.set_unhealthy("soon");
     assert_eq!(health.lifecycle(), Lifecycle::Running);
     assert_eq!(
@@ -69,6 +73,7 @@ async fn it_runs_after_startup_checks_passed_and_critical_checks_have_a_result()
         [false, false, true, true],
         "started, and unhealthy: a first result need not be a good one"
     );
+
     // A startup check has to pass only once.
     manual.set(|| Outcome::unhealthy("migrating again"));
     sleep(secs(5)).await;
@@ -84,9 +89,11 @@ async fn removed_and_disabled_checks_are_not_awaited() {
     health.register(hung().named("three").startup()).unwrap();
     health.start().unwrap();
     sleep(secs(1)).await;
+
     health.disable("hung").unwrap();
     health.unregister("two").unwrap();
     assert_eq!(health.lifecycle(), Lifecycle::Starting);
+
     health.replace(check_fn("three", |_| async {})).unwrap();
     assert_eq!(health.lifecycle(), Lifecycle::Running);
     assert_eq!(passing(&health), RUNNING);
@@ -109,10 +116,12 @@ async fn only_checks_for_liveness_fail_it_during_the_start() {
                 .startup(),
         )
         .unwrap();
+
     health.start().unwrap();
     assert!(health.verdict(Probe::Live).passing, "no evidence yet");
     settle().await;
     assert!(!health.verdict(Probe::Live).passing);
+
     manual.set(|| true.into());
     sleep(secs(2)).await;
     assert!(health.verdict(Probe::Live).passing);
@@ -125,9 +134,11 @@ async fn a_non_critical_check_that_is_added_to_a_running_node_has_a_grace_period
     let hung = check_fn("hung", |_| pending::<()>());
     let hung = hung.timeout(secs(20)).initial_delay(secs(5));
     health.register(hung).unwrap();
+
     sleep(ms(24_990)).await;
     assert_eq!(health.report().status, NodeStatus::Healthy);
     assert_eq!(&*health.report().message, "no checks");
+
     sleep(ms(20)).await;
     assert_eq!(health.report().status, NodeStatus::Degraded);
     assert_eq!(passing(&health), RUNNING);
@@ -149,10 +160,12 @@ async fn a_check_that_runs_at_the_end_keeps_its_last_result() {
     health
         .register(check.interval(secs(10)).timeout(secs(2)))
         .unwrap();
+
     health.start().unwrap();
     while runs.load(Ordering::Relaxed) < 2 {
         sleep(secs(1)).await;
     }
+
     health.stop().await;
     sleep(secs(3)).await;
     let state = health.check_state("db").unwrap();
@@ -170,9 +183,11 @@ async fn a_stopping_node_stays_stopping() {
     health
         .register(manual.check("db").interval(secs(1)).critical().live())
         .unwrap();
+
     health.start().unwrap();
     health.run_now("db").await.unwrap();
     assert_eq!(passing(&health), RUNNING);
+
     health.begin_shutdown();
     let stopping = [false, false, true, true];
     for attempt in 0..8 {
@@ -197,10 +212,12 @@ async fn a_stopping_node_stays_stopping() {
         check(&health, "new").runs() > 0,
         "checks run until the stop"
     );
+
     health.stop().await;
     // Streams that are open would keep a server from ending.
     health.streams_closed().await;
     assert_eq!(health.lifecycle(), Lifecycle::Stopped);
+
     health.begin_shutdown();
     health.stop().await;
     health.start().unwrap();
@@ -216,8 +233,10 @@ async fn a_shutdown_that_overruns_its_deadline_fails_liveness() {
     // A later call can only bring the deadline forward.
     health_core::integration::begin_shutdown_deferring_logs(&health, secs(1000)).write();
     health.begin_shutdown();
+
     sleep(ms(29_990)).await;
     assert!(health.verdict(Probe::Live).passing);
+
     sleep(ms(20)).await;
     let verdict = health.verdict(Probe::Live);
     assert_eq!(
@@ -239,12 +258,14 @@ async fn a_start_after_the_begin_of_a_shutdown_runs_no_checks() {
     let health = Health::new();
     let meter = Meter::default();
     health.register(metered("db", &meter, || async {})).unwrap();
+
     health.begin_shutdown();
     health.start().unwrap();
     sleep(secs(100)).await;
     assert_eq!(meter.runs(), 0);
     assert_eq!(passing(&health), [false, false, true, false]);
     assert_eq!(health.verdict(Probe::Startup).status, NodeStatus::Stopping);
+
     health.stop().await;
     health.start().unwrap();
     assert_eq!(health.lifecycle(), Lifecycle::Stopped);
@@ -260,6 +281,7 @@ fn errors_of_start() {
         .register_group(health_core::Group::listed("g", ["db", "unknown"]))
         .unwrap();
     assert_eq!(health.start(), Err(Error::NoRuntime));
+
     crate::support::paused_runtime().block_on(async {
         let refused = health.start();
         let Err(Error::UnknownMember { group, check, .. }) = refused else {
@@ -267,6 +289,7 @@ fn errors_of_start() {
         };
         assert_eq!([group, check], ["g", "unknown"]);
         assert_eq!(health.lifecycle(), Lifecycle::Starting);
+
         health.register(check_fn("unknown", |_| async {})).unwrap();
         health.start().unwrap();
         health.start().unwrap();
@@ -286,6 +309,7 @@ fn reads_need_no_runtime() {
     health
         .register_group(health_core::Group::tagged("g", "t"))
         .unwrap();
+
     let read = |status: NodeStatus, message: &str| {
         let report = health.report();
         assert_eq!((report.status, report.checks.len()), (status, 1));
@@ -298,6 +322,7 @@ fn reads_need_no_runtime() {
         assert!(health.group_verdict("unknown").is_none());
     };
     read(NodeStatus::Starting, "");
+
     let meter = Meter::default();
     crate::support::paused_runtime().block_on(async {
         health.start().unwrap();
@@ -310,6 +335,7 @@ fn reads_need_no_runtime() {
         sleep(secs(5)).await;
     });
     assert_eq!(meter.runs(), 0, "nothing runs after the stop");
+
     health.unregister("late").unwrap();
     read(NodeStatus::Stopping, "slow");
 }

@@ -38,10 +38,12 @@ async fn an_outage_and_its_end_count_within_the_interval_and_five_seconds() {
         .unwrap();
     health.start().unwrap();
     settle().await;
+
     for after in [1, 17, 29] {
         advance(secs(after)).await;
         manual.set(|| Outcome::unhealthy("connection refused"));
         assert!(until_ready(&health, false).await <= secs(35));
+
         advance(secs(after)).await;
         manual.set(Outcome::healthy);
         assert!(until_ready(&health, true).await <= secs(35));
@@ -58,6 +60,7 @@ async fn the_latest_result_shows_while_a_threshold_holds_the_status() {
     health.start().unwrap();
     settle().await;
     assert_eq!(check(&health, "db").problem(), None);
+
     let refused = || Outcome::unhealthy("connection refused");
     let slow = || Outcome::degraded("slow");
     for (outcome, status, problem) in [
@@ -101,6 +104,7 @@ async fn the_latest_result_shows_while_a_threshold_holds_the_status() {
         let shown = state.problem();
         assert_eq!((state.status(), shown.as_deref()), expected);
         assert_eq!(state.at(), health.report().check("db").unwrap().at());
+
         let history = health.history("db").unwrap();
         let last = history.entries.back().unwrap();
         assert_eq!(*last.message, *state.message());
@@ -123,6 +127,7 @@ async fn runs(
     let registration = metered("it", &meter, body)
         .interval(secs(60))
         .thresholds(3, 2);
+
     health.register(register(registration)).unwrap();
     health.start().unwrap();
     sleep(secs(601)).await;
@@ -135,6 +140,7 @@ async fn only_a_result_that_disagrees_is_confirmed_soon() {
     type Register = fn(Registration) -> Registration;
     let same: Register = |check| check;
     let regular = 11..=12;
+
     for (what, results, register, expected) in [
         ("healthy", &[H][..], same, regular.clone()),
         (
@@ -204,6 +210,7 @@ async fn a_check_that_hangs_is_confirmed_at_its_timeout() {
         .interval(secs(30))
         .timeout(secs(10));
     health.register(db.thresholds(3, 2).critical()).unwrap();
+
     health.start().unwrap();
     settle().await;
     assert!(until_ready(&health, false).await <= secs(30 + 3 * 10 + 5));
@@ -217,6 +224,7 @@ async fn evidence_lasts_while_a_result_is_confirmed() {
     health.register(db).unwrap();
     health.start().unwrap();
     settle().await;
+
     manual.set(|| false.into());
     let mut observed = vec![check(&health, "db").status()];
     for _ in 0..2_000 {
@@ -242,15 +250,18 @@ async fn an_unhealthy_check_is_retried_with_backoff() {
         health.register(db).unwrap();
         health.start().unwrap();
         until_next_run(&health).await;
+
         if passes_at_first {
             manual.set(|| false.into());
             until_next_run(&health).await;
         }
+
         for pause in pauses.iter().copied().map(secs) {
             let took = until_next_run(&health).await;
             let expected = pause * 3 / 4..=pause + ms(20);
             assert!(expected.contains(&took), "{what}: {took:?} for {pause:?}");
         }
+
         manual.set(Outcome::healthy);
         assert!(until_ready(&health, true).await <= secs(63), "{what}");
         assert!(until_next_run(&health).await > secs(3_000), "{what}");
@@ -266,6 +277,7 @@ async fn retries_continue_until_the_threshold_of_successes_is_reached() {
     health.register(db.interval(secs(3_600))).unwrap();
     health.start().unwrap();
     settle().await;
+
     // Each outage begins with the shortest pause.
     for _ in 0..2 {
         manual.set(|| false.into());

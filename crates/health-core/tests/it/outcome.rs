@@ -24,11 +24,13 @@ async fn message_and_details_of_a_failing_check_are_kept() {
         .register(manual.check("db").interval(secs(60)))
         .unwrap();
     health.start().unwrap();
+
     let state = health.run_now("db").await.unwrap();
     assert_eq!(state.message(), "lag 90 s, limit 30 s");
     assert_eq!(state.reason(), "lag 90 s, limit 30 s");
     assert_eq!(json!(state.details()), json!({"lag_s": 90}));
     assert_eq!(state.cause(), Cause::Reported);
+
     // A result without details removes those of the last one.
     manual.set(Outcome::healthy);
     assert_eq!(health.run_now("db").await.unwrap().details(), None);
@@ -54,6 +56,7 @@ async fn timeouts_and_panics_keep_the_last_details() {
         .unwrap();
     health.start().unwrap();
     settle().await;
+
     let first = check(&health, "db");
     for cause in [Cause::Timeout, Cause::Panic] {
         let state = health.run_now("db").await.unwrap();
@@ -64,6 +67,7 @@ async fn timeouts_and_panics_keep_the_last_details() {
         assert_eq!(json!(state.details()), json!({"rows": 7}));
         assert_eq!(state.last_success(), first.at());
     }
+
     let state = health.run_now("db").await.unwrap();
     assert_eq!((state.details(), state.consecutive_failures()), (None, 0));
 }
@@ -76,6 +80,7 @@ async fn raw_and_effective_status_are_both_visible() {
     health.register(db.thresholds(3, 2)).unwrap();
     health.start().unwrap();
     settle().await;
+
     let (down, up) = (Status::Unhealthy, Status::Healthy);
     let steps = [
         (down, up),
@@ -86,6 +91,7 @@ async fn raw_and_effective_status_are_both_visible() {
         (up, down),
         (up, up),
     ];
+
     for (step, (raw, effective)) in steps.into_iter().enumerate() {
         manual.set(move || Outcome::new(raw, format!("step {step}")));
         let state = health.run_now("db").await.unwrap();
@@ -94,6 +100,7 @@ async fn raw_and_effective_status_are_both_visible() {
         assert_eq!(state.status(), CheckStatus::from(Some(effective)));
         assert_eq!(health.verdict(Probe::Ready).passing, effective == up);
     }
+
     let history = health.history("db").unwrap();
     assert_eq!(history.entries.len(), 8);
     assert_eq!(history.success_rate(), Some(0.5));
@@ -110,6 +117,7 @@ async fn messages_details_and_histories_are_limited() {
         many.with_message("y".repeat(100_000))
     });
     health.register(flood.interval(secs(1)).history(5)).unwrap();
+
     let nested = check_fn("nested", |_| async {
         let deep = (0..10_000).fold(json!(1), |inner, _| Value::Array(vec![inner]));
         Outcome::healthy()
@@ -118,6 +126,7 @@ async fn messages_details_and_histories_are_limited() {
             .detail("infinite", f64::INFINITY)
     });
     health.register(nested).unwrap();
+
     health.start().unwrap();
     sleep(secs(20)).await;
     let state = check(&health, "flood");
@@ -125,9 +134,11 @@ async fn messages_details_and_histories_are_limited() {
     let details = state.details().unwrap();
     assert!(json!(details).to_string().len() <= MAX_DETAILS);
     assert_eq!(state.details_dropped() as usize, 200 - details.len());
+
     let history = health.history("flood").unwrap();
     assert_eq!(history.entries.len(), 5);
     assert_eq!(history.dropped + 5, state.runs());
+
     let nested = check(&health, "nested");
     let nested = nested.details().unwrap();
     assert_eq!(
@@ -162,11 +173,13 @@ async fn a_slow_run_is_judged_by_the_latency_limits() {
                 Outcome::new(reported, "own")
             })
         };
+
         assert!(
             health
                 .register(slow().latency_limits(secs(3), secs(1)))
                 .is_err()
         );
+
         health
             .register(slow().latency_limits(secs(1), secs(3)))
             .unwrap();

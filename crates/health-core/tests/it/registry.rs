@@ -22,9 +22,11 @@ fn a_refused_registration_changes_nothing() {
     let db = || check_fn("db", |_| async {});
     health.register(db()).unwrap();
     let before = health.report();
+
     let duplicate = Error::Taken("db".into());
     assert_eq!(health.register(db()), Err(duplicate.clone()));
     assert!(duplicate.to_string().contains("`db`"));
+
     for refused in [
         db().named(""),
         db().named("no spaces"),
@@ -47,6 +49,7 @@ fn a_refused_registration_changes_nothing() {
         health.register_reporter(ReporterSpec::new("c").heartbeat(secs(0))),
         Err(Error::InvalidOption { .. })
     ));
+
     let unknown = Error::UnknownCheck("unknown".into());
     assert_eq!(health.unregister("unknown"), Err(unknown.clone()));
     assert_eq!(health.enable("unknown"), Err(unknown.clone()));
@@ -63,6 +66,7 @@ async fn a_disabled_check_is_shown_but_does_not_run_or_count() {
     health
         .register(bad.interval(secs(1)).critical().disabled())
         .unwrap();
+
     health.start().unwrap();
     sleep(secs(100)).await;
     let state = check(&health, "bad");
@@ -72,10 +76,12 @@ async fn a_disabled_check_is_shown_but_does_not_run_or_count() {
     );
     assert_eq!(meter.runs(), 0);
     assert!(health.verdict(Probe::Ready).passing);
+
     health.enable("bad").unwrap();
     sleep(secs(10)).await;
     assert!((10..=11).contains(&meter.runs()), "{}", meter.runs());
     assert!(!health.verdict(Probe::Ready).passing);
+
     health.disable("bad").unwrap();
     health.disable("bad").unwrap();
     sleep(secs(100)).await;
@@ -95,9 +101,11 @@ async fn replacing_a_check_drops_its_run_and_its_results() {
     health
         .register(slow.interval(secs(10)).timeout(secs(10)))
         .unwrap();
+
     health.start().unwrap();
     sleep(secs(8)).await;
     assert_eq!(old.inside(), 1);
+
     let fresh = metered("db", &new, || async { sleep(ms(100)).await });
     health.replace(fresh.interval(secs(1))).unwrap();
     settle().await;
@@ -105,10 +113,12 @@ async fn replacing_a_check_drops_its_run_and_its_results() {
     let state = check(&health, "db");
     assert_eq!((state.cause(), state.runs()), (Cause::Pending, 0));
     assert!(state.details().is_none() && health.history("db").unwrap().entries.is_empty());
+
     sleep(secs(60)).await;
     assert_eq!(old.runs(), 2);
     new.assert_cadence("db", secs(1), 57);
     assert!(check(&health, "db").is_healthy());
+
     health.unregister("db").unwrap();
     sleep(secs(60)).await;
     assert_eq!(new.inside(), 0);
@@ -119,6 +129,7 @@ async fn replacing_a_check_drops_its_run_and_its_results() {
 async fn the_replacement_of_a_failing_check_does_not_pass_before_its_first_result() {
     let log = Log::default();
     let _capture = log.capture();
+
     let health = Health::new();
     health
         .register(check_fn("db", |_| async { false }).critical())
@@ -127,6 +138,7 @@ async fn the_replacement_of_a_failing_check_does_not_pass_before_its_first_resul
     part().unwrap().set_healthy();
     health.start().unwrap();
     sleep(secs(20)).await;
+
     let ready = || health.verdict(Probe::Ready).passing;
     let mut events = health.subscribe();
     let slow = || {
@@ -134,18 +146,22 @@ async fn the_replacement_of_a_failing_check_does_not_pass_before_its_first_resul
             .timeout(secs(10))
             .critical()
     };
+
     health.replace(slow()).unwrap();
     let part = part().unwrap();
     sleep(secs(4)).await;
     assert!(!ready());
     sleep(secs(2)).await;
     assert!(!ready(), "the reporter has not reported");
+
     part.set_healthy();
     assert!(ready());
+
     // The replacement of a healthy check has time for its first result.
     health.replace(slow()).unwrap();
     sleep(secs(20)).await;
     assert!(ready());
+
     let mut answers = Vec::new();
     while let Ok(Some(event)) = timeout(ms(1), events.next()).await {
         if let EventKind::Probe {
@@ -172,6 +188,7 @@ async fn a_report_is_sorted_and_made_once_per_change() {
     }
     health.start().unwrap();
     settle().await;
+
     let report = health.report();
     let mut sorted = names(&report);
     sorted.sort_unstable();
@@ -179,9 +196,11 @@ async fn a_report_is_sorted_and_made_once_per_change() {
     for name in sorted {
         assert_eq!(report.check(name).unwrap().name(), name);
     }
+
     for _ in 0..1000 {
         assert!(Arc::ptr_eq(&report, &health.report()));
     }
+
     let unchanged = Arc::clone(report.check("mid.2").unwrap());
     health.run_now("zeta").await.unwrap();
     let next = health.report();
@@ -197,6 +216,7 @@ async fn unregistered_checks_leave_no_tasks() {
     settle().await;
     let metrics = tokio::runtime::Handle::current().metrics();
     let alive = metrics.num_alive_tasks();
+
     for turn in 0..1000 {
         let name = format!("check-{}", turn % 7);
         let check = check_fn(name.clone(), |_| async {}).interval(secs(1));
@@ -206,6 +226,7 @@ async fn unregistered_checks_leave_no_tasks() {
         }
         health.unregister(&name).unwrap();
     }
+
     settle().await;
     assert_eq!(metrics.num_alive_tasks(), alive);
     assert!(health.report().checks.is_empty());
@@ -228,6 +249,7 @@ async fn a_check_may_unregister_another_one_when_it_is_dropped() {
         let owner = health_core::check_fn_with_state("owner", guard, |_| async {});
         health.register(owner).unwrap();
         health.register(check_fn("other", |_| async {})).unwrap();
+
         match removal {
             "unregister" => health.unregister("owner").unwrap(),
             "replace" => health.replace(check_fn("owner", |_| async {})).unwrap(),

@@ -37,6 +37,7 @@ fn node(spec: ReporterSpec) -> (Health, Reporter) {
 #[tokio::test(start_paused = true)]
 async fn reports_change_the_status() {
     let (health, part) = node(ReporterSpec::new("part").history(3));
+
     for (report, expected, passing) in [
         (
             Box::new(|part: &Reporter| part.set_degraded("slow")) as Box<dyn Fn(&Reporter)>,
@@ -63,12 +64,14 @@ async fn reports_change_the_status() {
         assert_eq!(shown(&health, "part"), expected);
         assert_eq!(health.verdict(Probe::Ready).passing, passing);
     }
+
     part.report(Outcome::degraded("queue").detail("depth", 83));
     part.set_healthy();
     let state = check(&health, "part");
     assert_eq!(json!(state.details()), json!({"depth": 83}));
     assert_eq!(health.history("part").unwrap().entries.len(), 3);
     assert!(state.is_reporter() && !state.spec().name().is_empty());
+
     // It needs no heartbeat, and `run_now` returns the latest state.
     sleep(secs(100_000)).await;
     assert_eq!(health.run_now("part").await.unwrap().runs(), state.runs());
@@ -117,12 +120,14 @@ async fn a_dropped_handle_is_shown() {
                 assert!(!panics, "as planned");
             }
         });
+
         sleep(ms(500)).await;
         if !panics {
             tasks.abort_all();
         }
         assert!(tasks.join_next().await.unwrap().is_err());
         assert_eq!(shown(&health, "part"), expected);
+
         sleep(secs(1000)).await;
         assert_eq!(shown(&health, "part"), expected, "it does not become stale");
     }
@@ -137,6 +142,7 @@ async fn a_reporter_without_a_heartbeat_is_unhealthy_until_the_next_one() {
         assert!(check(&health, "part").is_healthy());
         assert!(health.verdict(Probe::Ready).passing);
     }
+
     let runs = check(&health, "part").runs();
     sleep(secs(10) + ms(5)).await;
     assert_eq!(
@@ -144,6 +150,7 @@ async fn a_reporter_without_a_heartbeat_is_unhealthy_until_the_next_one() {
         (CheckStatus::Unhealthy, Cause::Stale)
     );
     assert!(!health.verdict(Probe::Ready).passing);
+
     part.beat();
     assert_eq!(
         shown(&health, "part"),
@@ -151,6 +158,7 @@ async fn a_reporter_without_a_heartbeat_is_unhealthy_until_the_next_one() {
     );
     assert!(health.verdict(Probe::Ready).passing);
     assert_eq!(check(&health, "part").runs(), runs, "a beat is no report");
+
     sleep(secs(9)).await;
     part.set_degraded("slow");
     sleep(secs(9)).await;
@@ -166,6 +174,7 @@ async fn a_late_heartbeat_changes_the_report() {
     health.start().unwrap();
     part.set_healthy();
     settle().await;
+
     // No task runs during an advance of one poll.
     let mut advance = Box::pin(tokio::time::advance(secs(11)));
     let _ = std::future::poll_fn(|cx| {
@@ -174,6 +183,7 @@ async fn a_late_heartbeat_changes_the_report() {
     })
     .await;
     assert_eq!(health.report().check("part").unwrap().cause(), Cause::Stale);
+
     part.beat();
     assert!(check(&health, "part").is_healthy());
     assert!(health.report().check("part").unwrap().is_healthy());
@@ -199,10 +209,13 @@ async fn a_name_is_free_after_its_handle_was_dropped() {
     let taken = || Some(Error::Taken("part".to_owned()));
     let reporter = || health.register_reporter(ReporterSpec::new("part").critical());
     let check_of_it = || health.register(check_fn("part", |_| async {}));
+
     assert_eq!(reporter().err(), taken());
     assert_eq!(check_of_it().err(), taken());
+
     part.set_stopping("bye");
     assert_eq!(reporter().err(), taken(), "the handle still exists");
+
     drop(part);
     assert_eq!(
         check_of_it().err(),
@@ -219,6 +232,7 @@ async fn a_name_is_free_after_its_handle_was_dropped() {
         !health.verdict(Probe::Ready).passing,
         "the last reporter has stopped"
     );
+
     again.set_healthy();
     assert_eq!(check(&health, "part").runs(), 1);
     assert!(health.verdict(Probe::Ready).passing);
@@ -271,6 +285,7 @@ async fn a_frozen_reporter_keeps_its_last_report() {
 fn reports_need_no_runtime_and_come_from_any_thread() {
     let health = Health::new();
     let part = Arc::new(health.register_reporter(ReporterSpec::new("part")).unwrap());
+
     std::thread::scope(|scope| {
         for i in 0..8 {
             let part = Arc::clone(&part);
@@ -283,8 +298,10 @@ fn reports_need_no_runtime_and_come_from_any_thread() {
             });
         }
     });
+
     let state = check(&health, "part");
     assert!(state.runs() == 8 * 1001 && state.is_healthy());
+
     drop(part);
     assert_eq!(check(&health, "part").status(), CheckStatus::Stopped);
 }
@@ -302,6 +319,7 @@ async fn a_report_without_expiry_survives_disabling() {
         .unwrap();
     done.set_healthy();
     done.freeze();
+
     for name in ["part", "done"] {
         health.disable(name).unwrap();
         assert_eq!(health.check_state(name).unwrap().cause(), Cause::Disabled);

@@ -23,6 +23,7 @@ async fn a_thousand_checks() {
         health.register(check).unwrap();
     }
     println!("registered {MANY} in {:?}", begin.elapsed());
+
     health.start().unwrap();
     sleep(secs(1)).await;
     let report = health.report();
@@ -31,9 +32,11 @@ async fn a_thousand_checks() {
     assert_eq!(report.status, NodeStatus::Healthy);
     assert_eq!(*report.message, format!("all {MANY} checks healthy"));
     assert!(Arc::ptr_eq(&report, &health.report()));
+
     sleep(secs(60)).await;
     let report = health.report();
     assert!(report.checks.iter().all(|check| check.runs() >= 6));
+
     for i in 0..MANY {
         health.unregister(&format!("check-{i}")).unwrap();
     }
@@ -68,6 +71,7 @@ async fn bad_checks_do_not_delay_the_others() {
     let tasks = metrics.num_alive_tasks();
     let (health, gate, held) = (Health::new(), Gate::default(), Meter::default());
     let _end = gate.open_on_drop();
+
     let (mut good, mut bad) = (Vec::new(), Vec::new());
     for i in 0..MANY {
         if i % 3 == 0 {
@@ -84,12 +88,14 @@ async fn bad_checks_do_not_delay_the_others() {
             good.push((name, meter));
         }
     }
+
     health.start().unwrap();
     sleep(secs(65)).await;
     for (name, meter) in &good {
         meter.assert_cadence(name, secs(10), 4);
         assert!(check(&health, name).is_healthy(), "{name}");
     }
+
     let mut running = 0;
     for name in &bad {
         let state = check(&health, name);
@@ -102,12 +108,14 @@ async fn bad_checks_do_not_delay_the_others() {
         assert!(state.runs() >= 3, "{name}: {}", state.runs());
         running += usize::from(state.reason().starts_with("still running"));
     }
+
     let blocks = bad.iter().filter(|name| name.starts_with("blocks")).count();
     assert_eq!(running, blocks);
     until("each blocked check has a thread", || held.runs() >= blocks);
     assert_eq!(held.runs(), blocks);
     assert_eq!(health.report().status, NodeStatus::Degraded);
     assert!(health.verdict(Probe::Ready).passing);
+
     health.stop().await;
     assert_eq!(metrics.num_alive_tasks(), tasks);
 }

@@ -40,6 +40,7 @@ fn all_reads_show_that_a_result_is_stale() {
             .register_group(Group::tagged("storage", "storage"))
             .unwrap();
     });
+
     // The last run was at 10 s or later, and its result is valid for 31 s.
     later(20, || {
         assert!(check(&health, "db").is_healthy());
@@ -48,6 +49,7 @@ fn all_reads_show_that_a_result_is_stale() {
         assert_eq!(report.status, NodeStatus::Healthy);
         assert!(Arc::ptr_eq(&report, &health.report()));
     });
+
     let fresh = health.report();
     later(60, || {
         for probe in [Probe::Ready, Probe::Health] {
@@ -72,6 +74,7 @@ fn all_reads_show_that_a_result_is_stale() {
         assert_eq!(state.status(), CheckStatus::Unknown);
         assert!(state.reason().contains("max age"), "{}", state.reason());
         assert!(state.details().is_some(), "the last details stay visible");
+
         let report = health.report();
         assert!(report.revision > fresh.revision);
         assert_eq!(report.status, NodeStatus::Unhealthy);
@@ -125,6 +128,7 @@ fn stale_results_count_in_each_aggregation() {
             health
         });
         drop(runtime);
+
         later(100, || {
             let verdict = health.group_verdict("all").unwrap();
             let report = health.group_report("all").unwrap();
@@ -152,6 +156,7 @@ fn a_critical_group_expires_with_its_members() {
         health
     });
     drop(runtime);
+
     later(100, || {
         assert!(!health.verdict(Probe::Ready).passing);
         assert_eq!(health.report().status, NodeStatus::Unhealthy);
@@ -162,10 +167,12 @@ fn a_critical_group_expires_with_its_members() {
 fn a_missing_first_result_counts_without_a_scheduler() {
     let health = orphaned(|_| {});
     assert!(health.verdict(Probe::Ready).passing);
+
     let late = check_fn("late", |_| async {}).timeout(secs(10));
     health.register(late).unwrap();
     let reporter = ReporterSpec::new("mute");
     let _mute = health.register_reporter(reporter).unwrap();
+
     later(4, || {
         assert_eq!(
             health.verdict(Probe::Ready).status,
@@ -174,6 +181,7 @@ fn a_missing_first_result_counts_without_a_scheduler() {
         );
         assert_eq!(check(&health, "late").cause(), Cause::Pending);
     });
+
     later(30, || {
         assert_eq!(health.verdict(Probe::Ready).status, NodeStatus::Degraded);
         assert_eq!(health.report().status, NodeStatus::Degraded);
@@ -192,6 +200,7 @@ async fn a_stale_reporter_emits_a_transition_and_recovers_with_one_report() {
     health.start().unwrap();
     part.set_healthy();
     let mut events = health.subscribe();
+
     sleep(secs(31)).await;
     assert_eq!(check(&health, "part").cause(), Cause::Stale);
     let ready = health.verdict(Probe::Ready);
@@ -200,9 +209,11 @@ async fn a_stale_reporter_emits_a_transition_and_recovers_with_one_report() {
         ready.message.contains("part"),
         "the sweeper has updated the verdict"
     );
+
     part.set_healthy();
     assert!(check(&health, "part").is_healthy());
     assert!(health.verdict(Probe::Ready).passing);
+
     let mut transitions = Vec::new();
     while transitions.len() < 2 {
         let event = events.next().await.unwrap();
@@ -230,6 +241,7 @@ async fn a_reporter_with_timely_heartbeats_is_never_stale() {
         health.start().unwrap();
         part.set_healthy();
         settle().await;
+
         // The expiry of its result must not affect the verdict any more.
         health.unregister("gone").unwrap();
         for now in 0..10 * ttl {

@@ -30,6 +30,7 @@ fn some_check(name: &str, random: &mut Rng) -> Registration {
             _ => Outcome::healthy(),
         }
     });
+
     let check = check
         .interval(ms(1 + random.u64(..5)))
         .timeout(ms(5))
@@ -44,12 +45,14 @@ fn some_check(name: &str, random: &mut Rng) -> Registration {
 /// Asserts that a report is consistent.
 fn assert_consistent(report: &Report) {
     assert!(report.checks.is_sorted_by(|a, b| a.name() < b.name()));
+
     let status = match report.status {
         NodeStatus::Healthy => Status::Healthy,
         NodeStatus::Degraded => Status::Degraded,
         NodeStatus::Unhealthy => Status::Unhealthy,
         _ => return,
     };
+
     let worst = |with_pending: bool| {
         let counts = |check: &CheckState| {
             check.is_enabled() && (with_pending || check.cause() != Cause::Pending)
@@ -67,6 +70,7 @@ fn assert_consistent(report: &Report) {
             });
         statuses.max().unwrap_or(Status::Healthy)
     };
+
     // A check without a result counts only after its grace period.
     assert!((worst(false)..=worst(true)).contains(&status), "{report:?}");
 }
@@ -78,6 +82,7 @@ fn read(health: &Health, done: &AtomicBool, reads: &AtomicU64) {
         assert!(report.revision >= last, "an older report");
         last = report.revision;
         assert_consistent(&report);
+
         for state in &report.checks {
             let _ = (
                 health.check_state(state.name()),
@@ -132,6 +137,7 @@ async fn follow(mut events: health_core::Subscription, slowly: bool) -> (u64, u6
         } else {
             received += 1;
         }
+
         if let Some(last) = last.replace(event.seq) {
             assert_eq!(event.seq, last + step);
         }
@@ -147,10 +153,12 @@ async fn concurrent_changes_and_reads() {
     let health = Health::new();
     health.register_group(Group::tagged("all", "all")).unwrap();
     health.start().unwrap();
+
     let mut followers = JoinSet::new();
     for slowly in [false, true] {
         followers.spawn(follow(health.subscribe(), slowly));
     }
+
     let (done, reads) = (AtomicBool::new(false), AtomicU64::new(0));
     let part = health.register_reporter(ReporterSpec::new("part")).unwrap();
     tokio::task::block_in_place(|| {
@@ -168,6 +176,7 @@ async fn concurrent_changes_and_reads() {
                     })
                 })
                 .collect();
+
             let ended: Vec<_> = writers
                 .into_iter()
                 .map(std::thread::ScopedJoinHandle::join)
@@ -186,6 +195,7 @@ async fn concurrent_changes_and_reads() {
             health.unregister(state.name()).unwrap();
         }
     }
+
     for (name, status) in [
         ("end-0", Status::Healthy),
         ("end-1", Status::Degraded),
@@ -200,6 +210,7 @@ async fn concurrent_changes_and_reads() {
     for name in ["end-0", "end-1"] {
         until_async(name, || check(&health, name).runs() > 0).await;
     }
+
     let report = health.report();
     assert_consistent(&report);
     let names: Vec<_> = report.checks.iter().map(|check| check.name()).collect();
@@ -208,12 +219,14 @@ async fn concurrent_changes_and_reads() {
     assert_eq!(check(&health, "part").status(), CheckStatus::Healthy);
     assert_eq!(health.verdict(Probe::Live).status, NodeStatus::Healthy);
     assert!(report.message.contains("of 3 checks"), "{report:?}");
+
     until_async("so does readiness", || {
         health.verdict(Probe::Ready).status == NodeStatus::Degraded
     })
     .await;
     let empty = health.group_verdict("all").unwrap();
     assert_eq!(empty.status, NodeStatus::Unhealthy);
+
     health.stop().await;
     drop((part, health));
     while let Some(follower) = followers.join_next().await {
@@ -226,6 +239,7 @@ async fn concurrent_changes_and_reads() {
 async fn concurrent_changes_of_one_check() {
     let health = Health::new();
     health.start().unwrap();
+
     tokio::task::block_in_place(|| {
         std::thread::scope(|scope| {
             for writer in 0..WRITERS {
@@ -247,13 +261,16 @@ async fn concurrent_changes_of_one_check() {
             }
         });
     });
+
     let _ = health.unregister("contested");
     assert!(health.report().checks.is_empty());
+
     health
         .register(check_fn("contested", |_| async {}).critical())
         .unwrap();
     assert!(health.run_now("contested").await.unwrap().is_healthy());
     assert_eq!(health.report().status, NodeStatus::Healthy);
+
     let metrics = tokio::runtime::Handle::current().metrics();
     until_async("only the sweeper and the check are left", || {
         metrics.num_alive_tasks() == 2

@@ -59,12 +59,14 @@ async fn assert_no_run_fails(checks: &[Monitored]) {
 async fn checks_pass_while_any_member_is_frozen_or_killed() {
     let mut servers = start_three().await;
     let checks = checks(&servers).await;
+
     for server in &servers {
         server.suspend();
         assert_no_run_fails(&checks).await;
         server.resume();
         wait_for_leader(server).await;
     }
+
     for server in &mut servers {
         server.kill();
         assert_no_run_fails(&checks).await;
@@ -88,6 +90,7 @@ async fn checks_pass_while_a_member_has_no_quorum() {
 async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
     let servers = start_three().await;
     servers[0].suspend();
+
     // The shortest lease that the store's documentation recommends.
     let lease = Duration::from_secs(8);
     let mut leaders = Vec::new();
@@ -103,11 +106,13 @@ async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
             .join(EtcdStore::new(source, name))
             .await
             .unwrap();
+
         let mut leadership = cluster.watch_leadership();
         let elected = timeout(WAIT_LIMIT, leadership.wait_for(Option::is_some));
         let epoch = *elected.await.unwrap().unwrap();
         leaders.push((name, cluster, epoch, health));
     }
+
     servers[0].resume();
     for server in servers.iter().cycle().skip(1).take(3) {
         join_all(servers.iter().map(wait_for_leader)).await;
@@ -131,6 +136,7 @@ async fn calls_that_are_dropped_together_skip_one_member() {
         .await
         .unwrap();
     let store = EtcdStore::new(dedicated(&servers), "shop");
+
     servers[0].suspend();
     // Each call is dropped before its second attempt.
     let get = || timeout(Duration::from_millis(50), store.get("key"));

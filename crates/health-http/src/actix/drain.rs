@@ -22,6 +22,7 @@ pub(super) async fn track<B: MessageBody + 'static>(
 ) -> Result<ServiceResponse, Error> {
     let guard = RequestGuard::new(&health);
     let response = response.await;
+
     let is_stopping = health.lifecycle() >= Lifecycle::Stopping;
     match response {
         Ok(response) if is_upgrade(&response) => Ok(response.map_into_boxed_body()),
@@ -30,6 +31,7 @@ pub(super) async fn track<B: MessageBody + 'static>(
             let content_type = response.headers().get(CONTENT_TYPE);
             let timer =
                 content_type.and_then(|value| SilenceTimer::new(health, method, value.as_bytes()));
+
             Ok(response.map_body(|head, body| {
                 if is_stopping {
                     head.set_connection_type(ConnectionType::Close);

@@ -79,6 +79,7 @@ impl AdminService {
         let arguments = read_arguments(request.into_body()).await;
         self.authorize(&operator, &command)?;
         let arguments = arguments?;
+
         let result = if command.role() == Role::Viewer {
             with_timeout(async {
                 let _permit = self.reading.acquire().await;
@@ -90,6 +91,7 @@ impl AdminService {
                 let reason = format!("{MAX_RUNNING} commands are already running; try again later");
                 return Err((StatusCode::TOO_MANY_REQUESTS, reason));
             };
+
             let health = self.health.clone();
             #[expect(
                 clippy::disallowed_methods,
@@ -110,6 +112,7 @@ impl AdminService {
             Some(name) if request.method() == Method::POST => name,
             _ => return Err("expected POST /commands/NAME".into()),
         };
+
         match extension_command(&self.health, name) {
             Some(command) => Ok(command),
             None if name == MaintenanceRequest::COMMAND => {
@@ -125,6 +128,7 @@ impl AdminService {
         if operator.role >= command.role() {
             return Ok(());
         }
+
         let who = &operator.name;
         let what = command.name();
         let reason = format!(
@@ -132,6 +136,7 @@ impl AdminService {
             command.role().as_str(),
             operator.role.as_str()
         );
+
         let total = lock(&self.refusals)
             .entry((who.clone(), what))
             .or_default()
@@ -150,6 +155,7 @@ async fn read_arguments(body: Incoming) -> Result<Value, Rejection> {
         let reason = format!("the request body did not arrive within {BODY_TIMEOUT:?}");
         return Err((StatusCode::REQUEST_TIMEOUT, reason));
     };
+
     let arguments = body.and_then(|body| match &*body.to_bytes() {
         [] => Ok(Map::new()),
         json => Ok(serde_json::from_slice(json)?),
@@ -175,12 +181,14 @@ async fn run_audited(
     let summary = command
         .summary(&arguments)
         .unwrap_or_else(|| Summary::of_member(command.name(), &health.report().node_id));
+
     log.record(who, &what, "requested", &summary.with_outcome("requested"));
     let recorded = with_timeout(log.flush()).await;
     let result = match &recorded {
         Err(error) if !command.is_urgent(&arguments) => Err(error.clone()),
         _ => with_timeout(command.run(who, arguments)).await,
     };
+
     let outcome = match &result {
         Ok(result) => describe("done", result),
         Err(error) => format!("failed: {error}"),

@@ -18,6 +18,7 @@ pub(crate) fn preferred(headers: &HeaderMap, default: Format) -> Format {
     if headers.get(ACCEPT).is_none_or(|accept| accept == "*/*") {
         return default;
     }
+
     let values = headers.get_all(ACCEPT);
     if values.iter().map(HeaderValue::len).sum::<usize>() > MAX_ACCEPT {
         return default;
@@ -28,6 +29,7 @@ pub(crate) fn preferred(headers: &HeaderMap, default: Format) -> Format {
         .flat_map(|value| value.split(','))
         .filter_map(MediaRange::parse)
         .collect();
+
     // A client of any JSON format may ask for `application/json`.
     let default_type = match default.content_type() {
         json if json.contains("json") => Format::Native.content_type(),
@@ -35,6 +37,7 @@ pub(crate) fn preferred(headers: &HeaderMap, default: Format) -> Format {
     };
     let formats = Format::ALL.iter().copied();
     let formats = formats.map(|format| (format, format.content_type()));
+
     let mut best_format = default;
     let mut best_preference = None;
     for (format, content_type) in [(default, default_type)].into_iter().chain(formats) {
@@ -82,6 +85,7 @@ impl<'a> MediaRange<'a> {
     fn parse(range: &'a str) -> Option<Self> {
         let mut parts = range.split(';');
         let (kind, subtype) = parts.next()?.trim().split_once('/')?;
+
         let mut quality = 1.0;
         for parameter in parts {
             let (key, value) = parameter.split_once('=').unwrap_or((parameter, ""));
@@ -89,6 +93,7 @@ impl<'a> MediaRange<'a> {
                 quality = parse_quality(value.trim().trim_matches('"'))?;
             }
         }
+
         Some(Self {
             kind,
             subtype,
@@ -247,6 +252,7 @@ mod tests {
         ] {
             assert_eq!(negotiate(&[accept.as_bytes()]), expected, "{accept}");
         }
+
         assert_eq!(negotiate(&[]), Native);
         assert_eq!(negotiate(&[b"text/html", b"text/plain"]), Kubernetes);
         assert_eq!(negotiate(&[b"", b"", b"text/plain"]), Kubernetes);
@@ -293,6 +299,7 @@ mod tests {
             negotiate(&[long(MAX_ACCEPT + 1).as_bytes()]),
             Format::Native
         );
+
         let half = long(MAX_ACCEPT / 2 + 1);
         assert_eq!(
             negotiate(&[half.as_bytes(), half.as_bytes()]),

@@ -80,6 +80,7 @@ where
         let mut sweeps = interval(self.shared.limits.sweep_interval());
         sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut warned: Option<Instant> = None;
+
         loop {
             tokio::select! {
                 biased;
@@ -98,6 +99,7 @@ where
                             warned = Some(now);
                             tracing::warn!(%error, "the health server cannot accept connections; retrying");
                         }
+
                         // The usual cause is a lack of file descriptors. An eviction frees one.
                         match self.evict() {
                             Some(evicted) => drop(timeout(ACCEPT_BACKOFF, evicted).await),
@@ -107,6 +109,7 @@ where
                 },
             }
         }
+
         self.close(acceptor).await;
     }
 
@@ -114,6 +117,7 @@ where
     fn serve(&mut self, socket: Box<dyn Socket>) {
         self.shared.count(|counts| counts.accepted += 1);
         let state = Connection::new(&self.shared);
+
         let http = self.http.clone();
         let connection = state.clone();
         let service = self.service.clone();
@@ -135,6 +139,7 @@ where
                 () = connection.timed_out() => {}
             }
         };
+
         self.open.push(OpenConnection {
             state,
             task: tokio::spawn(connection),
@@ -153,6 +158,7 @@ where
                 return;
             }
         }
+
         // Yielding does not poll for I/O while another worker holds the driver. A socket from the backlog cannot
         // be read before that poll, which also makes `new` writable. Those that tokio accepts may be ready at once.
         writable(new).await;
@@ -179,6 +185,7 @@ where
         let bound = self.open.first()?.state.last_active();
         let candidates = states.take_while(|state| state.opened <= bound).enumerate();
         let (position, _) = candidates.min_by_key(|(_, state)| state.last_active())?;
+
         let OpenConnection { state, task, .. } = self.open.remove(position);
         state.evict();
         self.shared.count(|counts| counts.evicted += 1);
@@ -206,6 +213,7 @@ where
         if let Err(error) = self.serve_backlog(acceptor).await {
             tracing::warn!(%error, "the health server closed before it could accept all queued connections");
         }
+
         self.shared.start_close_timeout();
         let interval = self.shared.limits.closing_sweep_interval();
         while clock::now().saturating_duration_since(began) < self.shared.limits.close_deadline {
@@ -214,6 +222,7 @@ where
             }
             self.sweep();
         }
+
         for connection in &self.open {
             connection.task.abort();
         }

@@ -185,6 +185,7 @@ impl Connection {
                 break timeout;
             }
         };
+
         self.shared.count(|counts| match timeout {
             Timeout::Header => counts.timed_out_header += 1,
             Timeout::Idle => counts.timed_out_idle += 1,
@@ -218,6 +219,7 @@ impl Connection {
             socket,
             connection: self,
         });
+
         if let Err(error) = http.serve_connection(io, tracked).await {
             tracing::trace!(%error, "connection ended");
         }
@@ -278,6 +280,7 @@ fn timeout(
     let in_phase = now.saturating_duration_since(since);
     let age = now.saturating_duration_since(opened);
     let is_silent = matches!(phase, ConnectionPhase::New | ConnectionPhase::Idle);
+
     match phase {
         ConnectionPhase::New | ConnectionPhase::Head if in_phase >= limits.header_timeout => {
             Some(Timeout::Header)
@@ -397,6 +400,7 @@ mod tests {
             ..Limits::default()
         };
         let opened = clock::now();
+
         for (phase, since, now, expected) in [
             (New, 0, 99, None),
             (New, 0, 100, Some(Timeout::Header)),
@@ -425,6 +429,7 @@ mod tests {
             );
             assert_eq!(found, expected, "{phase:?} from {since} at {now}");
         }
+
         // The server closes from 30 on.
         for (phase, since, now, expected) in [
             (New, 0, 79, None),

@@ -48,6 +48,7 @@ impl AccessPolicy {
         if self.has_tokens() && route == Route::Page {
             return Access::Full;
         }
+
         let has_status = matches!(
             route,
             Route::Report
@@ -97,6 +98,7 @@ mod tests {
             Route::Events,
             Route::PageState,
         ];
+
         for (rule, authorized, probe_access, report_access, details_access) in [
             (policy(false, false), false, FULL, FULL, FULL),
             (policy(true, false), false, STATUS, STATUS, Hidden),

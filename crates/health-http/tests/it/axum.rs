@@ -106,6 +106,7 @@ async fn one_call_serves_the_paths_that_it_promises_at_any_prefix() {
     let health = node().await;
     let options = || HealthService::builder(&health);
     let app = Router::new;
+
     let mountings: [(Router, &str, Paths); 6] = [
         (app().with_health(&health), "", STATUS_ONLY),
         (
@@ -126,6 +127,7 @@ async fn one_call_serves_the_paths_that_it_promises_at_any_prefix() {
             STATUS_ONLY,
         ),
     ];
+
     for (app, prefix, paths) in mountings {
         let app = app.fallback(async || (StatusCode::NOT_FOUND, ABSENT));
         for (path, expected) in paths {
@@ -146,8 +148,10 @@ async fn a_token_opens_the_details_and_leaves_the_status_public() {
     let options = HealthService::builder(&health)
         .details_with_token(Token::new("secret-of-the-test").unwrap());
     let app = Router::new().with_health(options);
+
     assert_eq!(fetch(&app, "/health").await, (200, STATUS.into()));
     assert_eq!(fetch(&app, "/metrics").await.0, 401);
+
     let request = Request::get("/metrics").header("authorization", "Bearer secret-of-the-test");
     assert_eq!(
         send(&app, request.body(Body::empty()).unwrap()).await.0,
@@ -159,14 +163,17 @@ async fn a_token_opens_the_details_and_leaves_the_status_public() {
 async fn the_probes_are_outside_of_the_layers_of_the_application() {
     let health = node().await;
     let app = || Router::new().route("/", get(std::future::pending::<()>));
+
     let limited = app().layer(GlobalConcurrencyLimitLayer::new(1));
     let limited = limited.with_health(&health);
     let busy = limited.clone();
     tokio::spawn(async move { fetch(&busy, "/").await });
     tokio::task::yield_now().await;
+
     let deny = async |_: Request<Body>| Err::<Request<Body>, _>(StatusCode::UNAUTHORIZED);
     let private = app().layer(map_request(deny)).with_health(&health);
     assert_eq!(fetch(&private, "/").await.0, 401);
+
     for app in [limited, private] {
         let live = tokio::time::timeout(Duration::from_secs(1), fetch(&app, "/livez"));
         assert_eq!(live.await.unwrap().0, 200);
@@ -181,6 +188,7 @@ async fn the_page_finds_its_data_under_any_prefix() {
             Router::new().with_health(HealthService::builder(&health).details().prefix(prefix));
         let folder = format!("{prefix}/health");
         let (_, page) = fetch(&app, &format!("{folder}/ui")).await;
+
         for (link, path) in [
             (r#"STATE = "ui/state""#, "ui/state"),
             (r#"EVENTS = "events""#, "events"),
@@ -208,6 +216,7 @@ async fn an_application_keeps_its_own_paths_state_and_fallback() {
             .fallback(async || "own fallback")
     };
     let details = || HealthService::builder(&health).details();
+
     for (app, warnings) in [
         (own().with_health(&health), 0),
         (own().with_health(details().without_metrics()), 0),
@@ -217,6 +226,7 @@ async fn an_application_keeps_its_own_paths_state_and_fallback() {
         let log = Log::up_to(tracing::Level::WARN);
         let _capture = log.capture();
         let app = app.with_state("own state");
+
         for (path, expected) in [
             ("/", "own state"),
             ("/metrics", "own metrics"),
@@ -226,6 +236,7 @@ async fn an_application_keeps_its_own_paths_state_and_fallback() {
         ] {
             assert_eq!(fetch(&app, path).await.1, expected, "{path}");
         }
+
         let request = Request::post("/health").body(Body::empty()).unwrap();
         assert_eq!(send(&app, request).await.1, "own post");
         assert_eq!(log.lines_with("hides a health endpoint").len(), warnings);
@@ -249,6 +260,7 @@ async fn an_existing_poller_gets_the_format_that_it_expects() {
         .default_format(Format::Actuator)
         .build();
     let app = Router::new().with_health(service);
+
     for (path, accept, expected) in [
         ("/health", "*/*", r#"{"status":"UP"}"#),
         ("/health", "application/json", r#"{"status":"UP"}"#),
@@ -273,12 +285,14 @@ async fn a_request_clones_the_layers_of_the_application_as_often_as_behind_one_l
             Self
         }
     }
+
     let clones = async |app: Router| {
         let app = app.with_state(());
         CLONES.store(0, Ordering::Relaxed);
         assert_eq!(fetch(&app, "/").await.0, 200);
         CLONES.load(Ordering::Relaxed)
     };
+
     let app = Router::new()
         .route("/", get(async || "hello"))
         .layer(Extension(Counted));
@@ -293,9 +307,11 @@ async fn a_request_clones_the_layers_of_the_application_as_often_as_behind_one_l
 fn a_route_for_all_methods_panics_unless_the_endpoints_have_a_prefix() {
     const FALLBACKS: &str = "Cannot merge two `MethodRouter`s that both have a fallback";
     const CONFLICT: &str = "conflict with previously registered route";
+
     let health = Health::new();
     let app = Router::<()>::new;
     let own = app().route("/health", get("own"));
+
     for (app, expected) in [
         (own.method_not_allowed_fallback("no"), FALLBACKS),
         (app().route("/health", any("own")), FALLBACKS),

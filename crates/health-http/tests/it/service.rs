@@ -104,6 +104,7 @@ async fn codes_follow_the_lifecycle_of_a_node() {
     let cache = health
         .register_reporter(ReporterSpec::new("cache"))
         .unwrap();
+
     let codes = async || {
         let mut codes = Vec::new();
         for path in ["/health", "/ready", "/live", "/startup"] {
@@ -112,26 +113,33 @@ async fn codes_follow_the_lifecycle_of_a_node() {
         codes
     };
     assert_eq!(codes().await, [503, 503, 200, 503], "not started");
+
     health.start().unwrap();
     assert_eq!(codes().await, [503, 503, 200, 503], "db has said nothing");
+
     db.set_healthy();
     assert_eq!(codes().await, [200, 200, 200, 200], "running");
+
     cache.set_unhealthy("gone");
     assert_eq!(codes().await, [200, 200, 200, 200], "degraded");
     assert_eq!(get(&service, "/health").await.json()["status"], "degraded");
+
     db.set_unhealthy("gone");
     assert_eq!(codes().await, [503, 503, 200, 200], "unhealthy");
+
     db.set_healthy();
     health_core::integration::begin_shutdown_deferring_logs(&health, Duration::from_secs(25))
         .write();
     assert_eq!(codes().await, [503, 503, 200, 200], "stopping, draining");
     assert_eq!(get(&service, "/live").await.json()["status"], "stopping");
+
     tokio::time::advance(Duration::from_secs(26)).await;
     assert_eq!(
         codes().await,
         [503, 503, 503, 200],
         "the shutdown has overrun"
     );
+
     health.stop().await;
     assert_eq!(get(&service, "/health").await.json()["status"], "stopping");
 }
@@ -142,9 +150,11 @@ async fn a_disabled_check_is_shown_and_counts_for_nothing() {
     health
         .register(check_fn("db", |_| async { false }).critical())
         .unwrap();
+
     health.start().unwrap();
     health.run_now("db").await.unwrap();
     assert_eq!(get(&service, "/ready").await.status, 503);
+
     health.disable("db").unwrap();
     assert_eq!(get(&service, "/ready").await.status, 200);
     let report = get(&service, "/health").await.json();
@@ -158,8 +168,10 @@ async fn liveness_can_be_made_to_fail_while_stopping() {
         .details()
         .live_fails_while_stopping()
         .build();
+
     health.start().unwrap();
     assert_eq!(get(&service, "/live").await.status, 200);
+
     health.begin_shutdown();
     assert_eq!(get(&service, "/live").await.status, 503);
 }
@@ -180,8 +192,10 @@ async fn the_json_of_an_extension_is_a_detail() {
     let (health, service) = node();
     let path = "/health/extensions/standby";
     assert_eq!(get(&service, path).await.status, 404);
+
     health.attach("standby", Standby).unwrap();
     assert_eq!(get(&service, path).await.json()["lag"], 12.3);
+
     let public = HealthService::builder(&health).status_only().build();
     assert_eq!(get(&public, path).await.status, 404);
 }
@@ -192,6 +206,7 @@ async fn probing_a_node_that_was_not_started_warns_once_without_waiting_for_the_
         let log = Log::default();
         let _capture = log.capture_dispatcher();
         let (_health, service) = node();
+
         get(&service, path).await;
         get(&service, path).await;
         let warnings = || log.lines_with("Health::start");

@@ -108,6 +108,7 @@ impl Follower {
             }
             Ok(reason.is_none())
         });
+
         let result = tokio::time::timeout(timeout, applied).await;
         result.unwrap_or_else(|_| Err(WaitError::Timeout(reason.unwrap_or_default())))
     }
@@ -140,6 +141,7 @@ impl Follower {
         let name = self.name();
         let report_interval = last.map(|last| last.report_interval).unwrap_or_default();
         let patience = timeout.max(report_interval.saturating_add(GRACE));
+
         // A follower that does not respond may restart at an earlier position. One that is ahead has diverged.
         let is_trusted = status.source_error.is_none()
             && status.evidence != Some(Evidence::Copying)
@@ -155,6 +157,7 @@ impl Follower {
             }
             return Err(WaitError::NoPositions(status.follower));
         };
+
         let wanted = *position.epoch.get_or_insert(last.epoch);
         let actual = last.epoch;
         if wanted != actual {
@@ -162,10 +165,12 @@ impl Follower {
                 "{name} is in epoch {actual}, but the position is from epoch {wanted}"
             )));
         }
+
         let wanted = position.offset;
         if visible >= wanted {
             return Ok(None);
         }
+
         let state = status.explain();
         let reason = format!("{name} has applied {visible} of {wanted}; {state}");
         wait_if_available(&status, patience, reason)

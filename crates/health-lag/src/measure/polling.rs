@@ -166,6 +166,7 @@ impl Poller {
             let headcount = &mut self.followers.headcount;
             headcount.required = config.min_followers.unwrap_or(headcount.required);
         }
+
         for (what, time) in [("interval", self.interval), ("timeout", self.timeout)] {
             if time.is_zero() || time > MAX_DURATION {
                 return Err(LagError::Options(format!(
@@ -173,6 +174,7 @@ impl Poller {
                 )));
             }
         }
+
         let monitor = self.followers.monitor.clone();
         let health = monitor.shared.health.upgrade();
         let health = health
@@ -180,6 +182,7 @@ impl Poller {
             .ok_or(LagError::Stopped)?;
         let registered = self.followers.register_expected();
         registered.inspect_err(|_| self.followers.unregister_all())?;
+
         let (publish, state) =
             watch::channel(Arc::new(self.followers.initial_state(self.interval)));
         let source = PolledSource {
@@ -188,6 +191,7 @@ impl Poller {
             requested: self.requested.clone(),
         };
         lock(&monitor.shared.sources).push(source);
+
         let stop = watch::Sender::new(false);
         health.spawn(self.run(publish, stop.clone()));
         Ok(Polling { stop, state })
@@ -201,6 +205,7 @@ impl Poller {
             _ = stopped.wait_for(|stopped| *stopped) => {}
             () = self.poll_forever(&publish) => {}
         }
+
         self.followers.unregister_all();
         let state = publish.subscribe();
         lock(&self.followers.monitor.shared.sources)
@@ -214,6 +219,7 @@ impl Poller {
         let mut log = FailureLog::default();
         let mut running = JoinSet::new();
         let mut failures = 0_u32;
+
         loop {
             self.requested.send_replace(self.interval);
             let begin = clock::instant();
@@ -222,6 +228,7 @@ impl Poller {
             let poll = poll(&mut running, source, self.timeout, state.single.as_deref());
             let result = self.report_outage_during(poll, &state, first_poll).await;
             let end = clock::instant();
+
             state.polls += 1;
             let interval = self.interval;
             let latency = end - begin;
@@ -241,10 +248,12 @@ impl Poller {
                     state.error = Some(error);
                 }
             }
+
             self.followers.report_shortage(&mut state);
             self.followers.report_outage(&state, first_poll);
             log.write(self.followers.leader(), &state, &shared.redaction, end);
             publish.send_replace(Arc::new(state.clone()));
+
             match failures {
                 0 => self.pause(begin, latency).await,
                 // A caller that waits for a sample need not wait a whole interval after a single failure.
@@ -321,6 +330,7 @@ async fn poll(
         let ended = timeout(limit, running.join_next()).await;
         ended.map_err(|_| SourceError::new("an earlier poll still blocks its thread"))?;
     }
+
     let leader_query = LeaderQuery::default();
     let poll = async move { catch_panic(|| source.poll()).await };
     running.spawn(leader_query.clone().track(poll));

@@ -84,6 +84,7 @@ impl Leader {
             self.started = at;
             self.confirmed = at;
         }
+
         let before = *previous;
         // The samples of one follower are in order. Those of different followers may not be.
         let went_back = before.is_some_and(|before| {
@@ -97,6 +98,7 @@ impl Leader {
         } else if !changed_epoch && went_back {
             self.restart(sample.epoch, at);
         }
+
         let is_current = self.epoch == Some(sample.epoch);
         let read_at = self.estimate_read_time(sample.leader, started, at);
         if is_current {
@@ -105,6 +107,7 @@ impl Leader {
                 self.checkpoints.observe(sample.leader, earliest);
             }
         }
+
         let reset = before.is_some_and(|before| {
             changed_epoch || before.generation != self.generation || sample.applied < before.applied
         });
@@ -123,6 +126,7 @@ impl Leader {
             reached,
             first_seen,
         });
+
         let by_positions = if is_current {
             self.timeline.lag(reached, read_at)
         } else {
@@ -294,6 +298,7 @@ mod tests {
             cluster.measure(0, second, Sample::new(1_000 + second, 1_000));
             cluster.measure(1, second, Sample::new(1_000 + second, 990));
         }
+
         assert_eq!(
             cluster.measure(0, 5, Sample::new(10, 10)),
             (0.0, true, true)
@@ -316,11 +321,13 @@ mod tests {
             cluster.measure(0, second, Sample::new(1_000 + second, 1_000).epoch(1));
             cluster.measure(1, second, Sample::new(1_000 + second, 990).epoch(1));
         }
+
         assert!(cluster.measure(0, 5, Sample::new(2_000, 2_000).epoch(2)).2);
         let outdated = Sample::new(1_004, 1_004).epoch(1);
         assert_eq!(cluster.measure(1, 8, outdated), (3.0, false, true));
         assert_eq!(cluster.measure(1, 9, outdated), (4.0, false, false));
         assert!(!cluster.measure(0, 9, Sample::new(2_010, 2_010).epoch(2)).2);
+
         assert!(cluster.measure(1, 10, Sample::new(2_010, 2_010).epoch(2)).2);
         assert!(!cluster.measure(1, 11, Sample::new(2_010, 2_010).epoch(2)).2);
     }
@@ -371,6 +378,7 @@ mod tests {
             let mut cluster = Cluster::default();
             cluster.measure(0, 0, Sample::new(0, 0));
             cluster.measure(0, 1, Sample::new(1_000, 0));
+
             let sample = Sample::new(position, 0);
             let end = ms(2_000 + took);
             let measured = cluster

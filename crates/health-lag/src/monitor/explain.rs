@@ -60,6 +60,7 @@ fn ahead(crossing: Crossing) -> Option<String> {
     else {
         return None;
     };
+
     let range = match latest {
         Some(latest) if latest < Duration::from_secs(10 * 60) => {
             let from = whole_seconds(earliest).as_secs();
@@ -94,6 +95,7 @@ impl FollowerStatus {
         } else if self.samples == 0 {
             return format!("no sample yet{because}");
         }
+
         let mut words = Vec::new();
         let quiet = DisplayDuration(self.no_progress.unwrap_or_default());
         if self.stopped {
@@ -109,6 +111,7 @@ impl FollowerStatus {
         if self.has(Condition::Reset) {
             words.push("reset".to_owned());
         }
+
         words.extend(self.lag.map(|lag| match lag {
             _ if self.has_caught_up() => "caught up".to_owned(),
             Lag::Exact(lag) => format!("lag {}", DisplayDuration(lag)),
@@ -125,10 +128,12 @@ impl FollowerStatus {
         if let Some((backlog, limit)) = self.backlog.zip(self.backlog_limit) {
             words.push(format!("backlog {backlog}, limit {limit}"));
         }
+
         if self.is_stale() {
             let last = words.join(", ");
             return format!("no sample for {silence}{because}; last known: {last}");
         }
+
         // Just after a catch-up the forecast may still be based on earlier samples.
         if !self.has_caught_up() {
             words.extend(self.trend());
@@ -175,6 +180,7 @@ impl FollowerStatus {
                 words.push(format!("predicted {lag} in {horizon}"));
             }
         }
+
         if let Some(ahead) = ahead(self.breach) {
             let critical = DisplayDuration(self.critical);
             words.push(format!("reaches {critical} {ahead}"));
@@ -204,6 +210,7 @@ pub(crate) fn firing(
     let critical = DisplayDuration(status.critical);
     let silence = DisplayDuration(status.silence);
     let standstill = DisplayDuration(status.no_progress.unwrap_or_default());
+
     let problem = match kind {
         AlertKind::Lag => over_limit(level, status, policy),
         AlertKind::Stalled if status.stopped => "has stopped replicating".to_owned(),
@@ -431,6 +438,7 @@ mod tests {
             source_error: Some(Arc::from("db1 refuses the login")),
             ..status
         };
+
         for (status, words) in [
             (status(None), "no sample yet"),
             (
@@ -497,6 +505,7 @@ mod tests {
             ..exact(0.0)
         };
         let bound = status(Some(Lag::AtLeast(secs(40.0))));
+
         for (kind, level, status, facts) in [
             (
                 TooLate,
@@ -548,6 +557,7 @@ mod tests {
             stopped: true,
             ..caught_up()
         };
+
         for (status, has_caught_up) in [
             (caught_up(), true),
             (exact(3.0), false),

@@ -68,6 +68,7 @@ impl Statistics {
                 (_, Level::Critical) => &mut statistics.critical,
             };
             *level += 1;
+
             for condition in state.conditions.iter() {
                 let count = match condition {
                     Condition::Stalled => &mut statistics.stalled,
@@ -79,6 +80,7 @@ impl Statistics {
             }
             lags.extend(lag);
         }
+
         lags.sort_unstable();
         statistics.p50 = percentile(&lags, 50);
         statistics.p99 = percentile(&lags, 99);

@@ -167,6 +167,7 @@ impl FollowerStatus {
             at: now,
             retention: policy.retention,
         };
+
         let proof = last.and_then(|last| last.at_most);
         if let Some(bound) = proof.filter(|_| status.is_proven()) {
             let bound = bound.max(status.lag_duration().unwrap_or_default());

@@ -152,10 +152,12 @@ impl FollowerTracker {
             Measurement::Positions(sample) => self.observe_positions(started, at, sample, leader),
             Measurement::Lag { lag, entries } => self.observe_lag(started, at, *lag, *entries),
         };
+
         self.state.observe(&observation, self.interval(), policy);
         self.observe_trend(&observation, policy);
         self.breach
             .observe(at, observation.lag.duration(), self.breach(policy), policy);
+
         self.last = Some(last);
         if let Some(lag) = self.lag() {
             self.history.push(at, lag.duration(), policy.retention);
@@ -178,16 +180,19 @@ impl FollowerTracker {
         }
         let leader = self.unproven_history.as_deref_mut().unwrap_or(leader);
         let measured = leader.measure(&mut self.previous, sample, started, at);
+
         let reset = measured.reset || self.last.is_some_and(|last| !last.has_positions);
         if reset {
             self.rates = RateMeter::default();
             self.report = None;
         }
+
         let age = measured.lag.duration();
         let elapsed = self.since_last_sample(at);
         self.report = Some(Report::after(self.report, sample, at, age, elapsed));
         let (lag, evidence) = self.estimate(started, at, sample, &measured);
         self.rates.observe(at, sample.leader, sample.applied);
+
         let observation = Observation {
             at,
             lag,
@@ -203,6 +208,7 @@ impl FollowerTracker {
             is_ahead: sample.applied > sample.leader,
             reset,
         };
+
         let visible = sample.contiguous.unwrap_or(sample.applied);
         let last = LastSample {
             at,
@@ -250,6 +256,7 @@ impl FollowerTracker {
             (Lag::AtLeast(_), Some(lag)) => Lag::AtLeast(lag),
             _ => measured.lag,
         };
+
         let awaits_first_report =
             measured.evidence == Evidence::Incomplete && lag_at_report == Some(Duration::ZERO);
         if awaits_first_report {
@@ -307,6 +314,7 @@ impl FollowerTracker {
         let applied = leader.saturating_sub(microseconds(lag));
         self.rates.observe(at, leader, applied);
         self.report = None;
+
         let observation = Observation {
             at,
             lag: Lag::Exact(lag),
@@ -320,6 +328,7 @@ impl FollowerTracker {
             is_ahead: false,
             reset: self.last.is_some_and(|last| last.has_positions),
         };
+
         let last = LastSample {
             at,
             behind: entries,
@@ -351,6 +360,7 @@ impl FollowerTracker {
             self.trend = None;
             return;
         }
+
         let time = observation.at.as_secs_f64();
         let lag = observation.lag.duration().as_secs_f64();
         let applied_before = self.last.map(|last| last.applied);
@@ -359,6 +369,7 @@ impl FollowerTracker {
             let lag_at_report = report.lag(observation.at, observation.report_interval);
             report.at < observation.at && lag_at_report.is_some()
         });
+
         match &mut self.trend {
             _ if observation.is_ahead => self.trend = None,
             // Between two reports a sample says nothing new.
@@ -405,6 +416,7 @@ impl FollowerTracker {
             let event = state.update(kind, condition, now, last_sample, policy.cooldown);
             *report = event.map(|event| (event, state.level()));
         }
+
         Changes {
             has_level_changed: from.level != to.level,
             has_left: false,
@@ -528,6 +540,7 @@ mod tests {
         use Lag::{AtLeast, Estimated, Exact};
         let behind = Sample::new(100, 50);
         let idle_until_20 = |at| Sample::new(u64::from(at >= 20), 0);
+
         for (case, samples, lag, evidence) in [
             (
                 "no report yet",

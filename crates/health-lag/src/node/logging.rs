@@ -46,6 +46,7 @@ impl AlertLogger {
             self.window_end = now + LOG_INTERVAL;
             self.written = 0;
         }
+
         loop {
             match self.alerts.try_recv() {
                 Ok(_) if self.written == MAX_ALERT_LINES => self.suppressed += 1,
@@ -99,11 +100,13 @@ impl FailureLog {
         if failure == self.failure.as_deref() || is_recent {
             return;
         }
+
         let follower = state.follower();
         let leader = follower
             .is_none()
             .then_some(tracing::field::display(leader));
         let follower = follower.map(tracing::field::display);
+
         if let Some(failure) = &state.error {
             let private = failure.error().map(ToString::to_string);
             let error = private.map(|text| redaction.line(&text));
@@ -128,6 +131,7 @@ impl FailureLog {
         } else {
             tracing::info!(leader, follower, "measuring the replication lag again");
         }
+
         self.failure = failure.map(str::to_owned);
         self.at = Some(now);
     }

@@ -50,6 +50,7 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
     if let Some(predicted) = status.predicted {
         row = row.field("predicted", Field::Seconds(predicted.lag.as_secs_f64()));
     }
+
     let points: Vec<_> = status
         .history()
         .map(|(age, lag)| [-age.as_secs_f64(), lag.as_secs_f64()])
@@ -72,6 +73,7 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
         ];
         row = row.field("lag over time", Field::Series(series));
     }
+
     match status.breach {
         Crossing::In { likely, .. } => {
             row.field("critical in", Field::Seconds(likely.as_secs_f64()))
@@ -126,6 +128,7 @@ mod tests {
         let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
         let stops = monitor.register("b", None, Duration::ZERO).unwrap();
         let keeps_up = monitor.register("a", None, Duration::ZERO).unwrap();
+
         let mut shown = Vec::new();
         for second in 0..=until {
             let now = secs(second);
@@ -163,6 +166,7 @@ mod tests {
         assert_eq!(rows[1].status, Some(CheckStatus::Healthy));
         assert_eq!(rows[1].message, "caught up");
         assert_eq!(field(&rows[0], "lag"), Some(&Field::Seconds(20.0)));
+
         let shown = series(&rows[0]);
         assert_eq!(shown.points.first(), Some(&[-30.0, 0.0]));
         assert_eq!(shown.points.last(), Some(&[0.0, 20.0]));
@@ -170,6 +174,7 @@ mod tests {
         assert!((at - 3.0).abs() < 1e-9 && lower <= likely && likely <= upper);
         assert!((likely - 23.0).abs() < 0.1, "{likely}");
         assert_eq!(shown.limits[1], ("critical".to_owned(), 30.0));
+
         let Some(Field::Seconds(left)) = field(&rows[0], "critical in") else {
             panic!("no breach is forecast: {:?}", rows[0]);
         };
@@ -190,6 +195,7 @@ mod tests {
             let sample = Sample::new(second, second);
             follower.push_at(secs(second), sample).unwrap();
         }
+
         let caught_up = monitor.statuses_at(secs(10)).remove(0);
         let future = forecasts(&monitor, &caught_up).unwrap();
         assert!(future.iter().any(|it| it.lower < it.upper), "{future:?}");
@@ -219,6 +225,7 @@ mod tests {
             shown.points.last().map(|point| point[0].round()),
             Some(-171.0)
         );
+
         let rows = rows_after(300, u64::MAX);
         assert!((30..=MAX_POINTS).contains(&series(&rows[0]).points.len()));
     }

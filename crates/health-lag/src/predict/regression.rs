@@ -42,11 +42,13 @@ impl LinearRegression {
     pub(super) fn add(&mut self, time: f64, lag: f64, weight: f64) {
         let decay = (MAX_WEIGHT / (self.weight + weight)).min(1.0);
         self.weight = self.weight * decay + weight;
+
         let share = weight / self.weight;
         let from_time = time - self.time;
         let from_lag = lag - self.lag;
         self.time += share * from_time;
         self.lag += share * from_lag;
+
         let rest = weight * (1.0 - share);
         self.time_time = self.time_time * decay + rest * from_time * from_time;
         self.time_lag = self.time_lag * decay + rest * from_time * from_lag;
@@ -103,6 +105,7 @@ mod tests {
                 samples.push((time, lag, weight));
                 regression.add(time, lag, weight);
             }
+
             let sum = |term: &dyn Fn(f64, f64) -> f64| -> f64 {
                 samples.iter().map(|&(t, y, w)| w * term(t, y)).sum()
             };
@@ -114,6 +117,7 @@ mod tests {
             let intercept = (lags - slope * times) / total;
             let variance = sum(&|t, y| (y - intercept - slope * t).powi(2)) / total + 0.3 * 0.3;
             let ahead = variance * (1.0 + (900.0 - times / total).powi(2) / spread);
+
             for (what, actual, expected) in [
                 ("slope", regression.slope(), slope),
                 ("intercept", regression.at(0.0), intercept),

@@ -78,6 +78,7 @@ impl LagSource for ScriptedSource {
             !matches!(poll, PollBehaviour::PanicsAtOnce),
             "before the future"
         );
+
         Box::pin(async move {
             let running = self.running.fetch_add(1, Ordering::SeqCst) + 1;
             self.max_running.fetch_max(running, Ordering::SeqCst);
@@ -120,6 +121,7 @@ async fn a_failed_poll_is_an_error_and_adds_no_sample() {
     let (_health, monitor) = started();
     let polling = monitor.poll("db", script.clone()).start().unwrap();
     let mut watch = polling.clone();
+
     for (expected, samples) in [
         (None, 1),
         (Some("no host in redis://***@db/1; see"), 1),
@@ -137,6 +139,7 @@ async fn a_failed_poll_is_an_error_and_adds_no_sample() {
         let shown = format!("{state:?}");
         assert!(!shown.contains("sw0rdfish"), "{shown}");
     }
+
     assert_eq!((polling.state().polls, polling.state().failed), (6, 4));
     polling.stop().await;
     assert!(watch.next().await.is_none());
@@ -161,12 +164,14 @@ async fn followers_of_a_source_without_an_answer_have_no_data() {
             .expect_follower("never")
             .start()
             .unwrap();
+
         sleep(Duration::from_millis(1_500)).await;
         let has_data = |name| {
             let status = monitor.follower(name).unwrap().status().unwrap();
             !status.conditions.contains(Condition::NoData)
         };
         assert!(has_data("a") && has_data("never"));
+
         sleep(secs(11)).await;
         assert!(!has_data("a"), "{silent:?}");
         sleep(secs(20)).await;
@@ -190,6 +195,7 @@ async fn a_poll_that_blocks_is_reported_and_holds_back_the_next_one() {
         .start()
         .unwrap();
     let mut watch = polling.clone();
+
     while !next(&mut watch)
         .await
         .error
@@ -198,6 +204,7 @@ async fn a_poll_that_blocks_is_reported_and_holds_back_the_next_one() {
         .message()
         .contains("still blocks")
     {}
+
     end.send(()).unwrap();
     while next(&mut watch).await.error.is_some() {}
     assert_eq!(script.max_running.load(Ordering::SeqCst), 1);
@@ -222,6 +229,7 @@ async fn after_failures_in_a_row_polls_are_less_frequent() {
         .interval(Duration::from_millis(500))
         .start()
         .unwrap();
+
     let mut watch = polling.clone();
     for _ in 0..8 {
         next(&mut watch).await;
@@ -242,6 +250,7 @@ async fn polling_outlives_its_handles_and_ends_with_the_node() {
         drop(monitor);
         sleep(secs(1)).await;
         assert_eq!(script.running.load(Ordering::SeqCst), 1);
+
         if is_stopped {
             health.stop().await;
         } else {

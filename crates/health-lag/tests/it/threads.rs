@@ -15,6 +15,7 @@ const SAMPLES: u64 = 5_000;
 fn samples_and_alerts_of_many_threads_are_counted_exactly() {
     let monitor = unstarted_with(LagOptions::new().horizon(Duration::ZERO));
     let _unread = monitor.subscribe();
+
     thread::scope(|scope| {
         for number in 0..THREADS {
             let follower = monitor
@@ -28,6 +29,7 @@ fn samples_and_alerts_of_many_threads_are_counted_exactly() {
                 follower.unregister();
             });
         }
+
         scope.spawn(|| {
             for _ in 0..200 {
                 let statistics = monitor.statistics();
@@ -36,12 +38,14 @@ fn samples_and_alerts_of_many_threads_are_counted_exactly() {
             }
         });
     });
+
     let statistics = monitor.statistics();
     let total = THREADS * SAMPLES;
     assert_eq!(
         (statistics.samples, statistics.level_changes),
         (total, total)
     );
+
     let alerts = alert_log(&monitor);
     for event in [" lag:firing", " lag:resolved"] {
         let count = alerts.iter().filter(|alert| alert.ends_with(event)).count();
@@ -69,6 +73,7 @@ fn followers_can_be_registered_and_unregistered_while_others_push() {
             });
         }
     });
+
     let statistics = monitor.statistics();
     assert_eq!((statistics.followers, statistics.critical), (0, 0));
     assert_eq!(statistics.samples, THREADS * 1_500);

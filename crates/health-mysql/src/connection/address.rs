@@ -62,6 +62,7 @@ pub(super) fn parse(url: &str) -> Result<(Opts, Mode), InvalidSettings> {
         )),
         _ => malformed(),
     })?;
+
     let mode = match tls.mode {
         _ if opts.socket().is_some() => Mode::Disabled,
         Some(mode) => mode,
@@ -80,6 +81,7 @@ fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidSettings> {
     let mut for_client = url.query_pairs_mut();
     // Otherwise the client moves to a local socket with the path that the server reports, which has no TLS.
     for_client.clear().append_pair("prefer_socket", "false");
+
     let mut tls = TlsSettings::default();
     let mut requires_ssl = false;
     let mut verification = Mode::VerifyIdentity;
@@ -106,6 +108,7 @@ fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidSettings> {
             _ => _ = for_client.append_pair(&name, &value),
         }
     }
+
     if needs_root && tls.root.is_none() && verification > Mode::Required {
         return Err(invalid("built_in_roots=false needs ssl-ca"));
     }
@@ -156,6 +159,7 @@ impl TlsSettings {
             // Anyone can get a certificate from a public authority, so only the host name proves something.
             return Ok(with_system_roots(opts));
         };
+
         Tls::with_roots_pem(read("ssl-ca", &root)?)?;
         let is_any_host = mode != Mode::VerifyIdentity;
         Ok(opts

@@ -176,6 +176,7 @@ impl Executor for OwnConnection {
                 Some(connection) => connection,
                 None => within(deadline, Stage::Connect, self.connect()).await??,
             };
+
             let result = within(deadline, Stage::Query, send(&mut connection, sql)).await?;
             match result.as_ref().map_err(ServerError::kind) {
                 Ok(_) | Err(ErrorKind::Locked | ErrorKind::Cancelled) => {
@@ -222,12 +223,14 @@ impl OwnConnection {
         if opts.ssl_opts().is_some() && cfg!(any(feature = "aws-lc-rs", feature = "ring")) {
             install_provider().map_err(|error| ServerError::new(ErrorKind::Tls).quoting(error))?;
         }
+
         // New `SslOpts` make the client read their files again.
         let with_tls = OptsBuilder::from_opts(opts.clone()).ssl_opts(opts.ssl_opts().cloned());
         let error = match Conn::new(with_tls).await {
             Ok(connection) => return Ok(connection),
             Err(error) => error,
         };
+
         let is_offered = !matches!(error, Error::Driver(DriverError::NoClientSslFlagFromServer));
         let error = server_error(error);
         let verifies = opts
@@ -236,6 +239,7 @@ impl OwnConnection {
         if !self.is_tls_optional || *error.kind() != ErrorKind::Tls || is_offered && verifies {
             return Err(error);
         }
+
         let without_tls = OptsBuilder::from_opts(opts).ssl_opts(None);
         let plain = Conn::new(without_tls).await.map_err(server_error);
         if is_offered && plain.is_ok() {
@@ -245,6 +249,7 @@ impl OwnConnection {
                 );
             });
         }
+
         // A server that requires TLS may report it as a refused login.
         plain.map_err(|plain| match plain.kind() {
             ErrorKind::Credentials | ErrorKind::Tls if is_offered => error,
@@ -355,6 +360,7 @@ mod tests {
             let own = OwnConnection::new(Opts::from_url(url).unwrap(), false);
             own.resolved().await
         };
+
         for (url, host, port) in [
             (
                 "mysql://alice:sw0rdfish@localhost:3307/shop",
@@ -371,6 +377,7 @@ mod tests {
             let login = (opts.user(), opts.pass(), opts.db_name());
             assert_eq!(login, (Some("alice"), Some("sw0rdfish"), Some("shop")));
         }
+
         assert!(resolved("mysql://db.invalid").await.is_err());
     }
 

@@ -40,6 +40,7 @@ impl GtidSet {
                 return None;
             }
         }
+
         for ranges in ranges.values_mut() {
             merge(ranges);
         }
@@ -269,6 +270,7 @@ mod tests {
             let found = (leader.count(), follower.count_in(&leader));
             assert_eq!(found, positions, "{leader:?} {follower:?}");
         }
+
         assert_eq!(
             set("A:1-5,B:t:3").union(&set("A:4-9,B:2")),
             set("A:1-9,B:2:t:3")

@@ -136,6 +136,7 @@ impl MysqlHeartbeat {
         let read = self.table.read(&self.primary.source, primary.id);
         let written = query_leader(&self.name, read).await?;
         lock(&self.age).observe(primary.id, written.unwrap_or(0), started);
+
         let newest = if !self.writes {
             written.ok_or_else(|| SourceError::new("the primary has no heartbeat"))?
         } else if primary.is_writable {
@@ -148,6 +149,7 @@ impl MysqlHeartbeat {
                 "the primary is read-only, and no heartbeat is written",
             ));
         };
+
         let last = written.unwrap_or(0);
         let now = server::now();
         let previous = previous.filter(|seen| seen.primary_id == primary.id);
@@ -159,6 +161,7 @@ impl MysqlHeartbeat {
             since: unchanged.map_or(now, |seen| seen.since),
         };
         *lock(&self.seen) = Some(seen);
+
         if now.saturating_duration_since(seen.since) > self.silence {
             return Err(SourceError::new(format!(
                 "the heartbeat on the primary has not changed for more than {:?}",
@@ -203,6 +206,7 @@ impl LagSource for MysqlHeartbeat {
         if replica.has_become(&primary) {
             return Ok(Readings::inactive());
         }
+
         replica.check_is_not(&primary)?;
         let follows_replica = primary
             .channels
@@ -217,9 +221,11 @@ impl LagSource for MysqlHeartbeat {
         if !self.is_multi_primary && primary.upstream(&replica).is_some() {
             return Err(SourceError::new("the primary is itself a replica").of_leader());
         }
+
         let applied = self.table.read(&self.replica, primary.id).await?;
         let beat = self.beat(&primary, previous).await;
         let (seen, newest) = beat.map_err(SourceError::of_leader)?;
+
         // In a cascade any channel may carry the heartbeat. A node of a cluster has no channel.
         let channel = replica
             .channels
@@ -229,12 +235,14 @@ impl LagSource for MysqlHeartbeat {
         // the replica gets one interval to apply, and the server's own value takes precedence.
         let server_reports_lag = channel.is_some_and(|channel| channel.seconds_behind > Some(0));
         let reports_distance = !self.writes || (previous.is_some() && !server_reports_lag);
+
         // The replica may lack every write after its heartbeat.
         let complete_until =
             applied.and_then(|heartbeat| lock(&self.age).complete_until(heartbeat));
         let age = complete_until.map(|instant| server::now().saturating_duration_since(instant));
         let sample = seen.sample(applied, reports_distance);
         let sample = sample.map(|sample| sample.possible_lag(age.unwrap_or(Duration::MAX)));
+
         let reading = match channel {
             Some(channel) => reading(&self.name, sample, channel, None),
             None => FollowerReading::new(&self.name, sample),

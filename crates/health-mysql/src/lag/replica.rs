@@ -124,6 +124,7 @@ impl MysqlReplica {
         let Some(received) = &found.received else {
             return Ok(sample_without_positions(channel));
         };
+
         // With a single origin, the replica counts the same transactions as its primary.
         let all = received.union(&found.applied);
         let counts_all = replica.channels.len() == 1 && all.origins() <= 1;
@@ -152,17 +153,20 @@ impl MysqlReplica {
             check_follows(channel, primary)?;
             return Ok(sample_without_positions(channel));
         }
+
         let applied = Gtids::query(&self.replica, &replica.version).await?;
         let written = query_leader(&self.name, Gtids::query(source, &primary.version)).await?;
         let Some((applied, written)) = applied.zip(written) else {
             check_follows(channel, primary)?;
             return Ok(sample_without_positions(channel));
         };
+
         let found = Transactions::find(replica, channel, &applied, Some(&written))?;
         // In a cascade the replica follows another server, but all transactions come from the top.
         if !found.are_from_primary {
             check_follows(channel, primary)?;
         }
+
         let mut progress = lock(&self.progress);
         Ok(progress
             .sample(&written.written(), &found)
@@ -187,6 +191,7 @@ impl LagSource for MysqlReplica {
         let heartbeat = self.heartbeat.as_ref().map(Result::as_ref).transpose();
         let heartbeat =
             heartbeat.map_err(|error| SourceError::new(error.to_string()).permanent(true))?;
+
         let mut readings = Readings::new();
         let replica = Server::query(&self.replica).await?;
         if replica.is_primary()
@@ -196,6 +201,7 @@ impl LagSource for MysqlReplica {
         {
             return Ok(Readings::inactive());
         }
+
         let channel = replica.channel(self.channel.as_deref())?;
         let mut remark = None;
         let (mut sample, upstream) = match &self.primary {
@@ -217,10 +223,12 @@ impl LagSource for MysqlReplica {
             }
             None => (self.sample_alone(&replica, channel).await?, None),
         };
+
         if let Some(table) = heartbeat {
             let others = replica.other_primaries(channel);
             sample = sample.reported_lag(table.age(&self.replica, &others).await?);
         }
+
         let mut reading = reading(&self.name, Ok(sample), channel, upstream.as_ref());
         // The cause of a lag is more urgent.
         reading.remark = reading.remark.or(remark.map(str::to_owned));

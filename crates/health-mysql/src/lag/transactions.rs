@@ -39,6 +39,7 @@ impl Gtids {
                 history: position(&value::<String>(&row, 2)?)?,
             })));
         }
+
         let row = query(source, "SELECT @@global.gtid_mode, @@global.gtid_executed").await?;
         if value::<String>(&row, 0)? != "ON" {
             return Ok(None);
@@ -111,6 +112,7 @@ impl Transactions {
         let (leader, history) = primary.map_or((&received, &received), |primary| {
             (&primary.written, &primary.history)
         });
+
         // Sequence numbers from another history would pass for progress.
         let foreign = replica.replicated.missing_in(history);
         let of_other_channels = foreign
@@ -125,6 +127,7 @@ impl Transactions {
                 "the replica has replicated transactions that this primary lacks",
             ));
         }
+
         let from_primary = replica.replicated.written_by(&[channel.primary_id]);
         let has_replicated = from_primary.transactions().count() > 0;
         // A former primary has its own transactions without having replicated them. Local writes
@@ -138,6 +141,7 @@ impl Transactions {
         if primary.is_some() && has_replicated {
             own = own.not_beyond(leader);
         }
+
         let unknown = foreign
             .transactions()
             .union(&received.missing_in(history).transactions());
@@ -195,6 +199,7 @@ mod tests {
                 channels: vec![channel.clone()],
                 ..Server::default()
             };
+
             let found = Transactions::find(&server, &channel, &mariadb(replica), None).unwrap();
             assert_eq!(found.applied.count(), expected, "{received} {replica:?}");
         }
@@ -229,6 +234,7 @@ mod tests {
                 channels: follows.iter().map(channel).collect(),
                 ..Server::default()
             };
+
             let primary = mariadb(primary);
             let found = match Transactions::find(
                 &server,

@@ -29,6 +29,7 @@ async fn on_mariadb_a_galera_node_that_refuses_queries_is_unhealthy() {
     let mut admin = admin(node.port).await;
     let check = MysqlCheck::connect(&format!("mysql://root@127.0.0.1:{}", node.port));
     let monitored = Monitored::start(check.unwrap().thresholds(1, 1));
+
     let join_lost_peer = format!(
         "wsrep_cluster_address = 'gcomm://127.0.0.1:{}'",
         free_port()
@@ -44,6 +45,7 @@ async fn on_mariadb_a_galera_node_that_refuses_queries_is_unhealthy() {
         monitored
             .run_until("the node", CheckState::is_healthy)
             .await;
+
         admin
             .query_drop(format!("SET GLOBAL {setting}"))
             .await
@@ -56,6 +58,7 @@ async fn on_mariadb_a_galera_node_that_refuses_queries_is_unhealthy() {
             .await
             .unwrap_err();
     }
+
     monitored.stop().await;
 }
 
@@ -66,6 +69,7 @@ async fn a_primary_that_waits_for_a_semi_synchronous_replica_takes_no_writes() {
     let mut on_primary = admin(primary.port).await;
     let monitored = Monitored::start(connect(primary.port).expect_writable().thresholds(1, 1));
     monitored.run_until("writes", CheckState::is_healthy).await;
+
     mysql::enable_semi_sync_on_primary(&mut on_primary).await;
     assert_failed_with(&*monitored.run_now().await, "semi-synchronous");
 

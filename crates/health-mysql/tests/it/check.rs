@@ -78,6 +78,7 @@ async fn through_each_connection(server: &Server) {
         connect(port),
         MysqlCheck::new(Opts::from(over_tcp.prefer_socket(false))),
     ];
+
     for check in pooled(&address("app", port), 1).into_iter().chain(own) {
         let state = result(check).await;
         assert!(state.is_healthy(), "{state:?}");
@@ -93,6 +94,7 @@ async fn refused_logins(server: &Server) {
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let closed_port = closed.local_addr().unwrap().port();
+
     for (address, words) in [
         (
             format!("mysql://app:wrong-{PASSWORD}@127.0.0.1:{port}/service"),
@@ -138,6 +140,7 @@ async fn on_mariadb_a_user_with_ed25519_logs_in_and_a_wrong_password_is_named() 
     let sql = format!("CREATE USER app IDENTIFIED VIA ed25519 USING PASSWORD('{PASSWORD}')");
     admin.query_drop(sql).await.unwrap();
     admin.disconnect().await.unwrap();
+
     let check = |password: &str| {
         MysqlCheck::connect(&format!("mysql://app:{password}@127.0.0.1:{port}")).unwrap()
     };
@@ -152,6 +155,7 @@ async fn read_only(server: &Server) {
     let monitored = Monitored::start(connect(server.port).expect_writable());
     let state = monitored.run_now().await;
     assert_eq!(state.message(), "mysql responds, accepts writes");
+
     for (value, writable) in [("on", false), ("off", true)] {
         let set = format!("SET GLOBAL read_only = {value}");
         admin.query_drop(set).await.unwrap();
@@ -163,6 +167,7 @@ async fn read_only(server: &Server) {
             assert_failed_with(&state, "read_only is on");
         }
     }
+
     monitored.stop().await;
     admin.disconnect().await.unwrap();
 }
@@ -188,6 +193,7 @@ async fn connections_run_out(server: &Server) {
         }
     };
     assert_failed_with(&state, "has reached its connection limit");
+
     let state = monitored
         .run_until("connection limit", |state| {
             failed_with(state, "connections in use")
@@ -202,6 +208,7 @@ async fn connections_run_out(server: &Server) {
         })
         .await;
     assert_failed_with(&state, "connections in use");
+
     drop(taken);
     monitored
         .run_until("enough free connections", CheckState::is_healthy)
@@ -228,6 +235,7 @@ async fn roles(primary: &Server) {
         let check = MysqlCheck::connect(&address("watcher", server.port)).unwrap();
         check.expect_role(role)
     };
+
     for (server, role) in [
         (primary, DatabaseRole::Primary),
         (&replica, DatabaseRole::Replica),
@@ -238,6 +246,7 @@ async fn roles(primary: &Server) {
             assert_eq!(state.details().unwrap()["role"], role.to_string());
         }
     }
+
     let state = result(connect(replica.port).expect_role(DatabaseRole::Replica)).await;
     assert_failed_with(&state, mysql::monitor_privilege());
 
@@ -247,6 +256,7 @@ async fn roles(primary: &Server) {
     let monitored = Monitored::start(as_replica.thresholds(1, 1));
     let state = monitored.run_now().await;
     assert!(state.is_healthy(), "{state:?}");
+
     for (sql, words) in [
         ("STOP REPLICA", "replication has stopped"),
         (
@@ -258,6 +268,7 @@ async fn roles(primary: &Server) {
         let state = monitored.run_now().await;
         assert_failed_with(&state, words);
     }
+
     monitored.stop().await;
     mysql::end(replica);
 }
@@ -268,10 +279,12 @@ async fn a_changed_password_is_noticed() {
     let mut admin = mysql::admin(server.port).await;
     let check = Monitored::start(connect(server.port).thresholds(1, 1));
     check.run_until("an answer", CheckState::is_healthy).await;
+
     let rotate = "ALTER USER app IDENTIFIED BY 'rotated'";
     admin.query_drop(rotate).await.unwrap();
     admin.disconnect().await.unwrap();
     assert_failed_with(&*check.run_after_a_minute().await, "Access denied");
+
     check.stop().await;
     mysql::end(server);
 }

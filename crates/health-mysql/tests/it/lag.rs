@@ -56,6 +56,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     let mut on_primary = admin(primary.port).await;
     let mut on_replica = admin(replica.port).await;
     load(&mut on_primary, 10).await;
+
     let [gtid, alone] = &[by_gtid(&replica, &primary), by_gtid_alone(&replica)];
     let all = [gtid, alone];
     for (source, unproven) in all.into_iter().zip([false, true]) {
@@ -72,6 +73,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     for source in all {
         assert!(source.remarked("its SQL thread is stopped").await.stopped);
     }
+
     // Broken and behind. A new file of the log changes no position.
     run(&mut on_primary, "FLUSH BINARY LOGS").await;
     load(&mut on_primary, 50).await;
@@ -82,12 +84,14 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
             })
             .await;
     }
+
     let reading = gtid.reading().await.unwrap();
     // MySQL also logs a `CREATE TABLE IF NOT EXISTS` that does nothing.
     assert_eq!(reading.sample.unwrap().behind(), mariadb_or_mysql(50, 51));
     assert!(reading.remark.unwrap().contains("SQL thread"));
     assert_eq!(reading.details["applies"], false);
     assert!(!reading.details.contains_key("seconds_behind"));
+
     run(&mut on_replica, "START REPLICA SQL_THREAD").await;
     for source in all {
         source.caught_up().await;
@@ -105,6 +109,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     gtid.unknown(HANGS).await;
     replica.resume();
     gtid.caught_up().await;
+
     replica.kill();
     gtid.unknown("is not accepting connections").await;
     replica.restart();
@@ -112,6 +117,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     for source in all {
         source.caught_up().await;
     }
+
     end(replica);
     end(primary);
 }
@@ -121,6 +127,7 @@ async fn a_server_that_does_not_replicate_this_primary_is_an_error() {
     let primary = start().await;
     let replica = start_replica(&primary).await;
     let alone = |server: &Server| MysqlReplica::new("r", root(server));
+
     for (source, words) in [
         (alone(&primary), "is not a replica"),
         (alone(&replica).primary(root(&replica)), "is its primary"),
@@ -136,6 +143,7 @@ async fn a_server_that_does_not_replicate_this_primary_is_an_error() {
         assert_eq!(error.is_permanent(), is_permanent, "{error}");
         assert!(!format!("{error} {error:?}").contains(PASSWORD));
     }
+
     let mut on_primary = admin(primary.port).await;
 
     // Without GTID and primary, only the server's own value is known.
@@ -146,6 +154,7 @@ async fn a_server_that_does_not_replicate_this_primary_is_an_error() {
     assert!(sample.unproven && !sample.waitable && sample.reported_lag.is_some());
     load(&mut on_primary, 10).await;
     by_gtid(&replica, &primary).caught_up().await;
+
     end(replica);
     end(primary);
 }
@@ -163,11 +172,13 @@ async fn a_failover_begins_another_epoch() {
     old.unknown("is not accepting connections").await;
     let alone = by_gtid_alone(&second);
     assert!(alone.remarked("its IO thread is stopped").await.stopped);
+
     let mut on_second = admin(second.port).await;
     for sql in ["STOP REPLICA", "RESET REPLICA ALL"] {
         run(&mut on_second, sql).await;
     }
     load(&mut on_second, 10).await;
+
     // Only a source whose primary is the promoted server accepts the promotion, whenever it started.
     for source in [
         &old,
@@ -178,6 +189,7 @@ async fn a_failover_begins_another_epoch() {
         source.unknown("is not a replica").await;
     }
     by_gtid(&second, &second).promoted().await;
+
     first.restart();
     // Neither follows the other now.
     old.unknown("is not a replica").await;
@@ -203,6 +215,7 @@ async fn reads_are_not_routed_to_a_replica_that_lacks_an_older_write() {
         Routed::start("r", heartbeat(&replica, &primary)),
     ];
     tokio::join!(gtid.listed(), writer.listed(), reader.listed());
+
     run(&mut on_replica, "FLUSH TABLES WITH READ LOCK").await;
     load(&mut on_primary, 1).await;
     tokio::join!(
@@ -210,6 +223,7 @@ async fn reads_are_not_routed_to_a_replica_that_lacks_an_older_write() {
         writer.assert_lacks_write(),
         reader.assert_lacks_write()
     );
+
     run(&mut on_replica, "UNLOCK TABLES").await;
     end(replica);
     end(primary);
@@ -221,6 +235,7 @@ async fn a_heartbeat_that_the_source_writes() {
     let replica = start_replica(&primary).await;
     let mut on_primary = admin(primary.port).await;
     let mut on_replica = admin(replica.port).await;
+
     let silence = std::time::Duration::from_secs(2);
     let reader = Polled::new("r", heartbeat(&replica, &primary).max_silence(silence));
     reader.unknown("the primary has no heartbeat").await;
@@ -233,6 +248,7 @@ async fn a_heartbeat_that_the_source_writes() {
     writer
         .sample("progress", |sample| sample.applied > first.leader)
         .await;
+
     reader.unknown("may be old").await;
     writer.caught_up().await;
     reader.caught_up().await;
@@ -244,6 +260,7 @@ async fn a_heartbeat_that_the_source_writes() {
         })
         .await;
     assert!(writer.remarked("SQL thread").await.stopped);
+
     run(&mut on_replica, "START REPLICA SQL_THREAD").await;
     writer.caught_up().await;
 
@@ -266,6 +283,7 @@ async fn a_heartbeat_that_the_source_writes() {
     run(&mut on_primary, "SET GLOBAL read_only = 1").await;
     writer.unknown("the primary is read-only").await;
     reader.unknown("has not changed for more than 2s").await;
+
     end(replica);
     end(primary);
 }
@@ -276,6 +294,7 @@ async fn a_heartbeat_of_another_writer() {
     let replica = start_replica(&primary).await;
     let mut on_primary = admin(primary.port).await;
     let source = || Polled::new("r", heartbeat(&replica, &primary));
+
     // `pt-heartbeat` writes text. Others use a time.
     for (column, value, expected) in [
         ("varchar(26)", "1970-01-01T00:00:07.000500", 7_000_500),
@@ -289,6 +308,7 @@ async fn a_heartbeat_of_another_writer() {
         run(&mut on_primary, &create).await;
         let write = "INSERT INTO service.heartbeat VALUES ('1970-01-01', 1, 'log.1')";
         run(&mut on_primary, write).await;
+
         let source = source();
         source.unknown("may be old").await;
         run(
@@ -299,8 +319,10 @@ async fn a_heartbeat_of_another_writer() {
         let sample = source.caught_up().await;
         assert_eq!((sample.leader, sample.epoch), (expected, 1));
     }
+
     run(&mut on_primary, "UPDATE service.heartbeat SET ts = NULL").await;
     source().unknown("the heartbeat is not a timestamp").await;
+
     end(replica);
     end(primary);
 }
@@ -313,6 +335,7 @@ async fn a_short_stop_does_not_ring_and_a_message_names_the_server_that_is_down(
     load(&mut admin(primary.port).await, 1).await;
     let mut pager = Pager::start(MysqlReplica::new("r", root(&replica)).primary(root(&primary)));
     pager.check_says("healthy").await;
+
     run(&mut on_replica, "STOP REPLICA").await;
     pager.check_says("degraded: r: stopped").await;
     run(&mut on_replica, "START REPLICA").await;
@@ -329,6 +352,7 @@ async fn a_short_stop_does_not_ring_and_a_message_names_the_server_that_is_down(
         let words = "unhealthy: db1: the primary of r: mysql";
         pager.check_says(words).await;
     }
+
     replica.kill();
     for pager in [&pager, &by_heartbeat] {
         pager.check_says("unhealthy: r: mysql").await;

@@ -24,6 +24,7 @@ async fn a_locked_heartbeat_times_out_on_the_server_and_leaves_no_setting() {
         .query_drop("SET GLOBAL innodb_lock_wait_timeout = 3600")
         .await
         .unwrap();
+
     let sqlx = sqlx(&url, 1);
     let pool = Pool::from_url(format!(
         "{url}?pool_min=1&pool_max=1&reset_connection=false"
@@ -38,6 +39,7 @@ async fn a_locked_heartbeat_times_out_on_the_server_and_leaves_no_setting() {
             Some(true)
         );
     };
+
     for source in [
         ConnectionSource::connect(&url).unwrap(),
         sqlx.clone().into(),
@@ -47,6 +49,7 @@ async fn a_locked_heartbeat_times_out_on_the_server_and_leaves_no_setting() {
         let heartbeat = MysqlHeartbeat::new("r", replica, source, "service.heartbeat")
             .unwrap()
             .enable_writes();
+
         // MySQL limits a read by its execution time.
         let blocked_read = mariadb_or_mysql("for a lock", "execution time exceeded");
         for (lock, words) in [
@@ -59,16 +62,19 @@ async fn a_locked_heartbeat_times_out_on_the_server_and_leaves_no_setting() {
         ] {
             heartbeat.poll().await.unwrap();
             assert_defaults().await;
+
             operator.query_drop(lock).await.unwrap();
             let error = heartbeat.poll().await.unwrap_err();
             assert!(error.message().contains(words), "{lock}: {error}");
             assert_defaults().await;
+
             operator
                 .query_drop("ROLLBACK; UNLOCK TABLES")
                 .await
                 .unwrap();
         }
     }
+
     end(replica);
     end(primary);
 }

@@ -26,6 +26,7 @@ async fn a_server_that_refuses_plain_text() {
         run(&mut admin, &grant).await;
     }
     admin.disconnect().await.unwrap();
+
     let holder = authority.issue("holder", 60);
     for (name, pem) in [
         ("right.pem", authority.root),
@@ -35,6 +36,7 @@ async fn a_server_that_refuses_plain_text() {
     ] {
         fs::write(server.directory().join(name), pem).unwrap();
     }
+
     let issuer = Err("no TLS connection: invalid peer certificate: UnknownIssuer");
     let (name, login) = (Err("not valid for name"), Err("rejected the login"));
     for (user, host, query, expected) in [
@@ -101,12 +103,14 @@ async fn a_server_that_refuses_plain_text() {
             Ok(()) => assert!(state.is_healthy(), "{url}: {state:?}"),
             Err(words) => assert_failed_with(&state, words),
         }
+
         // A source that can query this server finds that it is a primary.
         let source = MysqlReplica::new("r", ConnectionSource::connect(&url).unwrap());
         let polled = format!("{:?}", source.poll().await);
         let words = expected.err().unwrap_or("is not a replica");
         assert!(polled.contains(words), "{url}: {polled}");
     }
+
     mysql::end(server);
 }
 

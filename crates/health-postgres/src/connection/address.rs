@@ -100,6 +100,7 @@ impl TlsSettings {
             let key = read("sslkey", key)?;
             tls = tls.client_certificate(ClientCertificate::from_pem(certificate, key)?);
         }
+
         let mut config = tls.client_config()?;
         config.enable_sni = self.sends_host_name;
         // `sslnegotiation=direct` requires it.
@@ -126,6 +127,7 @@ pub(super) fn parse(
         let value = variable(variable_name).filter(|value| !value.is_empty())?;
         Some(((*name).to_owned(), value))
     });
+
     let mut mode = None;
     let mut root = None;
     let mut certificate = None;
@@ -171,8 +173,10 @@ pub(super) fn parse(
             _ => _ = for_client.insert(name, value),
         }
     }
+
     let role = take_role(&mut for_client);
     let config = client_config(for_client)?;
+
     let root = root.filter(|path| !path.is_empty());
     let certificate = certificate.filter(|path| !path.is_empty());
     let key = key.filter(|path| !path.is_empty());
@@ -186,6 +190,7 @@ pub(super) fn parse(
             "sslnegotiation=direct needs sslmode=require, verify-ca or verify-full",
         ));
     }
+
     let tls = TlsSettings {
         mode,
         root: if has_system_roots { None } else { root },
@@ -225,6 +230,7 @@ fn client_config(parameters: BTreeMap<String, String>) -> Result<Config, Invalid
             keywords.push_str(&keyword);
         }
     }
+
     let mut config: Config = keywords.parse().map_err(|_| malformed())?;
     if !settings.is_empty() {
         config.options(config.get_options().unwrap_or_default().to_owned() + &settings);
@@ -261,6 +267,7 @@ fn split_url(url: &str) -> Option<Vec<Parameter>> {
     let (authority, database) = split_after(url, url.find('@').unwrap_or(0), '/')?;
     let (login, servers) = authority.rsplit_once('@').unwrap_or(("", authority));
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
+
     let servers = servers.split(',').map(|server| {
         // An IPv6 address is in brackets.
         let (host, port) = split_after(server, server.find(']').unwrap_or(0), ':')?;
@@ -269,6 +276,7 @@ fn split_url(url: &str) -> Option<Vec<Parameter>> {
     let (hosts, ports): (Vec<_>, Vec<_>) = servers.collect::<Option<_>>()?;
     let hosts = hosts.join(",");
     let ports = ports.join(",");
+
     let mut parameters = vec![
         ("user", user),
         ("password", password),
@@ -280,6 +288,7 @@ fn split_url(url: &str) -> Option<Vec<Parameter>> {
     for parameter in query.split_terminator('&') {
         parameters.push(parameter.split_once('=')?);
     }
+
     parameters
         .into_iter()
         .map(|(name, value)| Some((percent_decode(name)?, percent_decode(value)?)))
@@ -316,6 +325,7 @@ fn split_keywords(mut rest: &str) -> Option<Vec<Parameter>> {
                 (character, _) => value.push(character?),
             }
         }
+
         parameters.push((name.trim().to_owned(), value));
         rest = characters.as_str();
     }
@@ -408,6 +418,7 @@ mod tests {
         let expected: Config = r"host=db port=5432 user=a@b password='?\' \\&'"
             .parse()
             .unwrap();
+
         for address in [
             r"host = db sslmode=allow port=5432 user=a@b password='?\' \\&' sslrootcert='a b'",
             r"postgres://a%40b:?'%20\&@db?sslmode=allow&sslrootcert=a%20b",
@@ -426,6 +437,7 @@ mod tests {
             "PGPORT" => Some("7".to_owned()),
             _ => None,
         };
+
         for (address, expected) in [
             ("postgres://", "host=env port=7"),
             ("dbname=shop", "host=env port=7 dbname=shop"),

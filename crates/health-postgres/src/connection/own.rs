@@ -108,6 +108,7 @@ impl HostConnector {
         if uses_tcp && tls.mode != Mode::Disable {
             tls.connector()?;
         }
+
         let tls = Arc::new(tls);
         let connector = Self::with_opener(config, move |config| {
             open_with_fallback(config, Arc::clone(&tls))
@@ -172,6 +173,7 @@ impl HostConnector {
         let addresses = resolve(host, resolver)
             .await
             .map_err(|error| ServerError::new(ErrorKind::Unreachable).quoting(error))?;
+
         let has_choice = self.hosts.len() > 1 || addresses.len() > 1;
         let target = if has_choice { target } else { Target::Any };
         connect_to_any(&addresses, |address| {
@@ -226,6 +228,7 @@ async fn open_with_fallback(
         config.ssl_mode(SslMode::Disable);
         return Connection::open(config, NoTls).await.map_err(server_error);
     }
+
     let connector = tls.connector();
     let connector = connector.map_err(|error| ServerError::new(ErrorKind::Tls).quoting(error))?;
     let (first_mode, second_mode) = match tls.mode {
@@ -233,6 +236,7 @@ async fn open_with_fallback(
         Mode::Prefer => (SslMode::Prefer, Some(SslMode::Disable)),
         _ => (SslMode::Require, None),
     };
+
     let first = open_with_mode(&config, first_mode, &connector).await;
     if let Some(second_mode) = second_mode
         && first.as_ref().is_err_and(may_depend_on_transport)
@@ -305,6 +309,7 @@ impl Session for Connection {
         {
             result = Err(cause);
         }
+
         let mut result_set = result.map_err(server_error)?;
         result_set.tls = Some(if self.uses_tls {
             "as configured"
@@ -331,6 +336,7 @@ impl Connection {
             is_used: is_used.clone(),
         };
         let (client, connection) = config.connect(tls).await?;
+
         let (stop, mut stopped) = oneshot::channel();
         #[allow(clippy::disallowed_methods, reason = "dropping `stop` ends the task")]
         let task = tokio::spawn(async move {
@@ -345,6 +351,7 @@ impl Connection {
             })
             .await
         });
+
         Ok(Self {
             client,
             _stop: stop,
@@ -390,6 +397,7 @@ fn split_by_host(config: &Config) -> Result<Vec<Config>, InvalidSettings> {
     let addresses = config.get_hostaddrs();
     let ports = config.get_ports();
     let count = hosts.len().max(addresses.len());
+
     let problem = if count == 0 {
         "no host to connect to; expected a host, or the directory of a Unix socket"
     } else if !hosts.is_empty() && !addresses.is_empty() && hosts.len() != addresses.len() {
@@ -407,6 +415,7 @@ fn split_by_host(config: &Config) -> Result<Vec<Config>, InvalidSettings> {
                 (Some(Host::Unix(path)), None) => one.host_path(path),
                 (None, None) => &mut one,
             };
+
             if let Some(address) = addresses.get(index) {
                 one.hostaddr(*address);
             }
@@ -514,6 +523,7 @@ mod tests {
             tcp_user_timeout=4 keepalives=0 keepalives_idle=5 keepalives_interval=6 \
             keepalives_retries=7 target_session_attrs=read-write channel_binding=disable \
             load_balance_hosts=random";
+
         for (hosts, expected) in [
             ("host=db01", vec!["host=db01"]),
             ("hostaddr=::1 port=1", vec!["host=::1 hostaddr=::1 port=1"]),

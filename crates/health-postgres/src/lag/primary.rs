@@ -127,10 +127,12 @@ impl PostgresPrimary {
         let (primary, standbys) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
         let mut readings = Readings::new().leader(end, timeline);
+
         let mut history = lock(&self.history);
         history
             .flush
             .observe(end, text(primary, 2)?.unwrap_or_default());
+
         let mut earlier_replies = mem::take(&mut history.replies);
         for row in standbys {
             let name = self.name(row)?;
@@ -144,12 +146,14 @@ impl PostgresPrimary {
                 // `pg_receivewal` and the like apply nothing.
                 continue;
             };
+
             let received = position(row, 4)?;
             let mut sample = Ok(Sample::new(end, applied)
                 .received(received)
                 .reported_lag(duration(row, 9)?)
                 .partial_entry(received == Some(end) && history.flush.is_partial(applied))
                 .epoch(timeline));
+
             if let (Some(reply_time), Some(sender)) = (text(row, 7)?, text(row, 8)?) {
                 let earlier = earlier_replies.remove(sender);
                 let reply = earlier
@@ -163,6 +167,7 @@ impl PostgresPrimary {
                 }
                 history.replies.insert(sender.to_owned(), reply);
             }
+
             let mut reading = FollowerReading::new(name, sample).detail("state", state);
             if let Some(sync_state) = text(row, 6)? {
                 reading = reading.detail("sync_state", sync_state);
@@ -231,6 +236,7 @@ mod tests {
             standby("pg_receivewal", "", ""),
             leader(),
         ];
+
         for (named_by, name) in [
             (NamedBy::ApplicationName, "s1"),
             (NamedBy::Slot, "slot1"),
@@ -269,6 +275,7 @@ mod tests {
     fn a_standby_that_does_not_reply_has_no_data() {
         let source = source();
         let origin = server::now();
+
         for (second, reply_time, is_known) in [
             (0, "a", true),
             (60, "a", true),

@@ -128,10 +128,12 @@ impl PostgresSlots {
         let (primary, slots) = rows.split_last().ok_or_else(unexpected_answer)?;
         let (end, timeline) = leader(primary)?;
         let mut readings = Readings::new().leader(end, timeline);
+
         let flush = &mut *lock(&self.flush);
         flush.observe(end, text(primary, 2)?.unwrap_or_default());
         let mut copies = lock(&self.copies);
         copies.retain(|_, seen| now.duration_since(*seen) < COPY_GAP);
+
         for row in slots {
             let mut slot = Slot::read(row)?;
             if slot.is_copying {
@@ -202,10 +204,12 @@ impl<'a> Slot<'a> {
         if let Some(bytes) = self.safe_bytes {
             reading = reading.detail("safe_bytes", bytes);
         }
+
         let retained = self.retained(end);
         if let Some(bytes) = retained {
             reading = reading.detail("retained_bytes", bytes);
         }
+
         match (self.wal_status, self.is_active, retained) {
             (Some("unreserved"), ..) => reading.remark("the slot is about to lose its log"),
             (_, false, Some(bytes)) => reading.remark(format!(
@@ -231,12 +235,14 @@ impl<'a> Slot<'a> {
         if self.wal_status == Some("lost") {
             return Err(SourceError::new("the slot has lost its log"));
         }
+
         let (confirmed, report_interval) = if self.is_logical {
             (self.confirmed, CONFIRM_INTERVAL)
         } else {
             (self.restart, Duration::ZERO)
         };
         let confirmed = confirmed.ok_or_else(|| SourceError::new("the slot was never used"))?;
+
         let is_streamed = !self.is_logical || self.plugin == Some("pgoutput");
         // The server keeps reporting the last lag for a while after the consumer has caught up.
         let reported_lag = self.reported_lag.filter(|_| confirmed < end);
@@ -321,10 +327,12 @@ mod tests {
                 (Err(error), Err(words)) => assert!(error.message().contains(words), "{error}"),
                 other => panic!("{columns:?}: {other:?}"),
             }
+
             let actual = reading.remark.as_deref().unwrap_or_default();
             assert!(actual.contains(remark), "{actual}");
             assert_eq!(actual.is_empty(), remark.is_empty(), "{actual}");
         }
+
         let readings = read(["a", "logical", "f", "0/80", "0/A0", "extended", "-9"]).unwrap();
         let details = &readings.followers()[0].details;
         for (key, value) in [
@@ -360,6 +368,7 @@ mod tests {
         };
         let source = PostgresSlots::connect("host=db01", 2).unwrap();
         let origin = server::now();
+
         for (second, sees_copy, expected) in [
             (0, "f", false),
             (1, "t", true),

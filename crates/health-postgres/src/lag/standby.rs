@@ -111,6 +111,7 @@ impl PostgresStandby {
         let [replay, receiver, identity] = rows.as_slice() else {
             return Err(unexpected_answer());
         };
+
         if leader(identity).is_ok() {
             if self.is_own_primary(identity).await? {
                 return Ok(Readings::inactive());
@@ -118,6 +119,7 @@ impl PostgresStandby {
             let error = SourceError::new(NOT_A_STANDBY);
             return Ok(Readings::new().follower(FollowerReading::new(&self.name, Err(error))));
         }
+
         let state = StandbyState::read(replay, receiver, self.silence)?;
         let primary = self.query_primary(identity).await?;
         let primary = primary.as_ref().map(leader).transpose()?;
@@ -129,6 +131,7 @@ impl PostgresStandby {
                 .filter(|_| sample.applied < first_position.min(end));
             sample.reported_lag(sample.reported_lag.max(replay_age))
         });
+
         let mut reading =
             FollowerReading::new(&self.name, sample).detail("paused", state.is_paused);
         reading.remark = state.cause().map(str::to_owned);
@@ -150,6 +153,7 @@ impl PostgresStandby {
             leader(&row).map(|_| row)
         })
         .await?;
+
         if text(&row, 2)? != text(identity, 2)? {
             return Err(
                 SourceError::new("the standby is not a copy of this primary").permanent(true),

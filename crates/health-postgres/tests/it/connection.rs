@@ -41,11 +41,13 @@ async fn a_server_that_hangs_ends_and_returns() {
 async fn own_connection_to_a_server_that_hangs(server: &Server) {
     let check = watch(connect(server.port));
     suspend_until_timeout(server, &check, "did not respond to the query in time").await;
+
     // The kept connection was closed. The server does not accept a new one.
     let words = "did not accept the connection in time";
     check
         .run_until(words, |state| failed_with(state, words))
         .await;
+
     server.resume();
     check.run_until("recovery", CheckState::is_healthy).await;
     check.stop().await;
@@ -56,9 +58,11 @@ async fn pools_to_a_server_that_hangs(server: &Server) {
     let address = address("app", server.port);
     let pool = deadpool(&address, 1);
     let check = watch(PostgresCheck::new(pool.clone()));
+
     let words = "did not respond to the query in time";
     suspend_until_timeout(server, &check, words).await;
     assert_eq!(pool.status().size, 0);
+
     server.resume();
     let client = pool.get().await.unwrap();
     let row = client.query_one("SELECT 2", &[]).await.unwrap();
@@ -69,8 +73,10 @@ async fn pools_to_a_server_that_hangs(server: &Server) {
 
     let pool = sqlx(&address, 1);
     let check = watch(PostgresCheck::new(pool.clone()));
+
     suspend_until_timeout(server, &check, words).await;
     assert_eq!(pool.size(), 0);
+
     server.resume();
     let query = ::sqlx::query_scalar::<_, i32>("SELECT 2");
     assert_eq!(query.fetch_one(&pool).await.unwrap(), 2);
@@ -85,6 +91,7 @@ async fn client_to_a_server_that_hangs(server: &Server) {
     let client = postgres::client(server.port).await;
     let check = watch(PostgresCheck::new(client.clone()));
     check.run_until("an answer", CheckState::is_healthy).await;
+
     server.suspend();
     let queries_before = queries(server);
     let mut runs_before = 0;
@@ -94,6 +101,7 @@ async fn client_to_a_server_that_hangs(server: &Server) {
         assert!(!state.message().contains("reconnects"), "{state:?}");
         runs_before = state.runs();
     }
+
     server.resume();
     let state = check.run_until("recovery", CheckState::is_healthy).await;
     // One query during the hang, and one in each run since.
@@ -103,6 +111,7 @@ async fn client_to_a_server_that_hangs(server: &Server) {
         (1..=runs + 1).contains(&queries),
         "{queries} in {runs} runs"
     );
+
     check.stop().await;
     assert_eq!(Arc::strong_count(&client), 1, "the check keeps the client");
     run(&admin, "ALTER ROLE app RESET log_statement").await;
@@ -125,6 +134,7 @@ async fn exhausted_and_closed_pools(server: &Server) {
     for check in &checks {
         check.run_until("a response", CheckState::is_healthy).await;
     }
+
     let taken = (deadpool.get().await.unwrap(), sqlx.acquire().await.unwrap());
     let words = "postgres responds, but the pool has no free connection";
     for check in &checks {
@@ -132,10 +142,12 @@ async fn exhausted_and_closed_pools(server: &Server) {
             .run_until(words, |state| state.message() == words)
             .await;
     }
+
     drop(taken);
     for check in &checks {
         check.run_until("the pool", CheckState::is_healthy).await;
     }
+
     deadpool.close();
     sqlx.close().await;
     for check in checks {
@@ -199,22 +211,26 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
     let mut server = postgres::start().await;
     let admin = postgres::admin(server.port).await;
     let address = address("app", server.port);
+
     let manager = deadpool_postgres::Manager::new(address.parse().unwrap(), tokio_postgres::NoTls);
     let never_waits = deadpool_postgres::Pool::builder(manager).max_size(1);
     let never_waits = never_waits
         .wait_timeout(Some(Duration::ZERO))
         .runtime(deadpool_postgres::Runtime::Tokio1);
     let deadpools = [deadpool(&address, 1), never_waits.build().unwrap()];
+
     let impatient = ::sqlx::postgres::PgPoolOptions::new().max_connections(1);
     let impatient = impatient.acquire_timeout(Duration::from_millis(800));
     let sqlx_pools = [sqlx(&address, 1), impatient.connect_lazy(&address).unwrap()];
     let old = sqlx08(&address, 1);
+
     let mut sources = vec![ConnectionSource::from(old.clone())];
     sources.extend(deadpools.clone().map(ConnectionSource::from));
     sources.extend(sqlx_pools.clone().map(ConnectionSource::from));
     let checks = sources
         .into_iter()
         .map(|source| PostgresCheck::new(source).into());
+
     let fill = async {
         let mut taken = (Vec::new(), Vec::new(), old.acquire().await.unwrap());
         for (deadpool, sqlx) in deadpools.iter().zip(&sqlx_pools) {
@@ -224,6 +240,7 @@ async fn a_full_pool_is_degraded_until_the_server_fails() {
         }
         taken
     };
+
     only_an_outage_fails_full_pools(&mut server, checks, fill, async {
         run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
         // A pool without any connection serves no request.
@@ -244,6 +261,7 @@ async fn a_full_pool_survives_a_changed_password_and_a_new_pool_names_it() {
     let deadpool = deadpool(&address, 1);
     let new = sqlx(&address, 1);
     let old = sqlx08(&address, 1);
+
     // After the change, this pool times out before the outside login is refused.
     let patience = Duration::from_millis(800);
     let (proxy, proxy_port) = Proxy::start(server.port, Duration::ZERO);
@@ -253,12 +271,14 @@ async fn a_full_pool_survives_a_changed_password_and_a_new_pool_names_it() {
     let impatient = impatient
         .connect_lazy(&postgres::address("app", proxy_port))
         .unwrap();
+
     let checks = [
         PostgresCheck::new(deadpool.clone()).into(),
         PostgresCheck::new(new.clone()).into(),
         PostgresCheck::new(old.clone()).into(),
         PostgresCheck::new(impatient.clone()).into(),
     ];
+
     let fill = async {
         (
             deadpool.get().await.unwrap(),
@@ -272,6 +292,7 @@ async fn a_full_pool_survives_a_changed_password_and_a_new_pool_names_it() {
         run(&admin, "ALTER ROLE app PASSWORD 'rotated'").await;
     };
     full_pools_survive_a_changed_password(checks, fill, change, REFUSAL).await;
+
     for empty in pools(&address, 1) {
         assert_failed_with(&*result(PostgresCheck::new(empty)).await, REFUSAL);
     }
@@ -287,6 +308,7 @@ async fn an_empty_pool_reports_a_refused_connection() {
         assert_failed_with(&state, "Connection refused");
         assert_eq!(state.cause(), Cause::Reported);
     }
+
     for empty in pools(&address, 1) {
         let error = PostgresPrimary::new(empty, 1).poll().await.unwrap_err();
         assert!(error.to_string().contains("Connection refused"), "{error}");
@@ -308,6 +330,7 @@ async fn a_replica_that_has_never_connected_is_not_busy() {
     let server = start_without_password().await;
     let admin = postgres::admin(server.port).await;
     run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
+
     let pool = sqlx(&address("app", server.port), 10);
     let background = pool.clone();
     tokio::spawn(async move { background.acquire().await });
@@ -325,6 +348,7 @@ async fn a_leaked_pool_says_that_it_serves_nothing() {
     let pool = sqlx(&address("app", server.port), 1);
     let check = watch(PostgresCheck::new(pool.clone()).progress_timeout(Duration::from_secs(2)));
     check.run_until("a response", CheckState::is_healthy).await;
+
     let _leaked = pool.acquire().await.unwrap();
     let words = "postgres responds, but the pool has served no query for 2 s";
     check
@@ -341,6 +365,7 @@ async fn a_run_logs_in_once_beside_a_full_pool() {
     let deadpool = deadpool(&address("app", port), 1);
     let sqlx = sqlx(&address("app", port), 1);
     let _taken = (deadpool.get().await.unwrap(), sqlx.acquire().await.unwrap());
+
     for check in [PostgresCheck::new(deadpool), PostgresCheck::new(sqlx)] {
         let before = proxy.accepted();
         let cx = CheckContext::for_test(Duration::from_secs(3));
@@ -359,12 +384,14 @@ async fn killed(server: &mut Server) {
     let [deadpool, sqlx, sqlx08] = pools(&address("app", server.port), 2).map(PostgresCheck::new);
     let client = Monitored::start(PostgresCheck::new(client));
     let others = [connect(server.port), deadpool, sqlx, sqlx08].map(Monitored::start);
+
     for check in others.iter().chain([&client]) {
         let state = check.run_now().await;
         assert_eq!(state.message(), "postgres responds");
         let details = state.details().unwrap();
         assert!(details["latency_ms"].as_f64().unwrap() > 0.0, "{details:?}");
     }
+
     server.kill();
     let ended = "closed the connection";
     client
@@ -376,11 +403,13 @@ async fn killed(server: &mut Server) {
             .run_until(words, |state| failed_with(state, words))
             .await;
     }
+
     server.restart();
     for check in others {
         check.run_until("recovery", CheckState::is_healthy).await;
         check.stop().await;
     }
+
     // A client does not reconnect.
     assert_failed_with(&*client.run_now().await, ended);
     client.stop().await;
@@ -391,9 +420,11 @@ async fn a_closed_client_is_said_to_never_reconnect() {
     let server = postgres::start().await;
     let admin = postgres::admin(server.port).await;
     let client = postgres::client(server.port).await;
+
     let sql = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'";
     run(&admin, sql).await;
     until_async("a closed client", || client.is_closed()).await;
+
     let message = "postgres closed the connection: \
         a `tokio_postgres::Client` never reconnects, so use a pool or `ConnectionSource::connect`";
     let state = result(PostgresCheck::new(client.clone())).await;
@@ -414,12 +445,14 @@ async fn a_closed_connection_that_reconnects_gets_no_advice() {
     for check in &checks {
         assert_eq!(check.check(&cx).await.message(), "postgres responds");
     }
+
     // The runtime has one thread, so each client notices the end only during its next query.
     server.kill();
     let [pooled, dedicated] = &checks;
     let (pooled, dedicated) = tokio::join!(pooled.check(&cx), dedicated.check(&cx));
     assert_eq!(pooled.message(), "postgres closed the connection");
     assert!(!dedicated.message().contains("reconnects"), "{dedicated:?}");
+
     server.restart();
     postgres::end(server);
 }
@@ -443,6 +476,7 @@ async fn servers_that_speak_another_protocol() {
         "cannot be",
         "no TLS",
     ];
+
     for (bytes, closes, reasons) in [
         (
             &b""[..],
@@ -463,6 +497,7 @@ async fn servers_that_speak_another_protocol() {
             }
             raw::hang(&stream);
         });
+
         let state = result(connect(port).timeout(Duration::from_secs(2))).await;
         let message = state.message();
         assert!(
@@ -479,12 +514,15 @@ async fn a_changed_password_is_noticed_and_a_limit_of_connections_is_not() {
     let admin = postgres::admin(server.port).await;
     let check = Monitored::start(connect(server.port).thresholds(1, 1));
     check.run_until("an answer", CheckState::is_healthy).await;
+
     run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
     assert!(check.run_after_a_minute().await.is_healthy());
     assert!(server.log().contains("too many connections"));
+
     run(&admin, "ALTER ROLE app PASSWORD 'rotated'").await;
     let state = check.run_after_a_minute().await;
     assert_failed_with(&state, "password authentication failed for user \"app\"");
+
     check.stop().await;
     postgres::end(server);
 }

@@ -28,6 +28,7 @@ async fn connections_leave_a_standby_when_the_address_moves() {
     drop(postgres::admin(standby.port).await);
     let (proxy, port) = Proxy::start(standby.port, Duration::ZERO);
     let address = address("app", port);
+
     for store in stores(&address) {
         proxy.move_to(standby.port);
         for error in [
@@ -37,10 +38,12 @@ async fn connections_leave_a_standby_when_the_address_moves() {
             assert!(matches!(error, StoreError::Unavailable(_)), "{error:?}");
             assert!(error.to_string().contains("standby"), "{error}");
         }
+
         proxy.move_to(primary.port);
         store.get(LEADER).await.unwrap();
         store.put("a", None, b"").await.unwrap();
     }
+
     let dedicated = ConnectionSource::connect(&address).unwrap();
     for source in pools(&address, 1).into_iter().chain([dedicated]) {
         proxy.move_to(standby.port);
@@ -50,6 +53,7 @@ async fn connections_leave_a_standby_when_the_address_moves() {
         check.run_until("the primary", CheckState::is_healthy).await;
         check.stop().await;
     }
+
     postgres::end(standby);
     postgres::end(primary);
 }
@@ -62,6 +66,7 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
     let silent = raw::serve(|stream| raw::hang(&stream));
     let hosts = [silent, standby.port, primary.port].map(|port| format!("127.0.0.1:{port}"));
     let url = format!("postgres://app:{PASSWORD}@{}/service", hosts.join(","));
+
     let store = PostgresStore::connect(&url, "shop").unwrap();
     let slots = PostgresSlots::connect(&url, 0).unwrap();
     let check = Monitored::start(
@@ -71,12 +76,14 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
             .timeout(SHORT)
             .thresholds(1, 1),
     );
+
     let all_work = async || {
         retry(async || store.get(LEADER).await.ok()).await;
         retry(async || slots.poll().await.ok()).await;
         check.run_until("the primary", CheckState::is_healthy).await;
     };
     all_work().await;
+
     for (attribute, role) in [("primary", Primary), ("standby", Replica)] {
         let check = PostgresCheck::connect(&format!("{url}?target_session_attrs={attribute}"));
         // This option reports the role, and expects none.
@@ -91,20 +98,24 @@ async fn the_primary_is_found_behind_a_silent_host_and_a_standby() {
         assert_eq!(state.details().unwrap()["role"], role.to_string());
         check.stop().await;
     }
+
     let version = store.put(LEADER, None, b"a").await.unwrap();
     let service = postgres::client(primary.port).await;
     let row = service.query_one("SELECT pg_current_wal_flush_lsn()::text", &[]);
     let position: String = row.await.unwrap().get(0);
     let is_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{position}'");
     wait_until_true(&admin, &is_replayed).await;
+
     postgres::end(primary);
     run(&admin, "SELECT pg_promote()").await;
     all_work().await;
+
     let any = PostgresCheck::connect(&format!("{url}?target_session_attrs=prefer-standby"));
     let any = Monitored::start(any.unwrap());
     any.run_until("the only server", CheckState::is_healthy)
         .await;
     any.stop().await;
+
     store.put(LEADER, Some(&version), b"b").await.unwrap();
     check.stop().await;
     postgres::end(standby);
@@ -125,6 +136,7 @@ async fn a_silent_address_of_a_name_is_skipped() {
 async fn a_slow_connection_attempt_continues_and_a_blackholed_connection_is_replaced() {
     let server = postgres::start().await;
     let (proxy, port) = Proxy::start(server.port, SHORT * 4);
+
     for (store, logins) in stores(&address("app", port)).into_iter().zip(LOGINS) {
         for _ in 0..2 {
             let before = proxy.accepted();

@@ -22,6 +22,7 @@ async fn abandoned_calls_open_no_further_connections() {
     let server = postgres::start().await;
     let operator = postgres::client(server.port).await;
     let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
+
     for (store, logins) in stores(&address("app", port)).into_iter().zip(LOGINS) {
         let before = proxy.accepted();
         let version = store.put(LEADER, None, b"1").await.unwrap();
@@ -33,6 +34,7 @@ async fn abandoned_calls_open_no_further_connections() {
                 timeout(SHORT, calls).await.ok();
             }
         };
+
         for lock in [
             "LOCK health_cluster",
             "SELECT FROM health_cluster FOR UPDATE",
@@ -43,6 +45,7 @@ async fn abandoned_calls_open_no_further_connections() {
             assert!(error.to_string().contains(LOCKED), "{error}");
             run(&operator, "ROLLBACK").await;
         }
+
         server.suspend();
         abandon_calls().await;
         server.resume();
@@ -59,6 +62,7 @@ async fn a_locked_heartbeat_does_not_delay_the_lease() {
     let version = store.put("member/a/1", None, b"1").await.unwrap();
     let operator = postgres::client(server.port).await;
     run(&operator, "BEGIN; SELECT FROM health_cluster FOR UPDATE").await;
+
     let heartbeats = async {
         loop {
             store
@@ -71,6 +75,7 @@ async fn a_locked_heartbeat_does_not_delay_the_lease() {
         let version = store.get(LEADER).await.ok()?.map(|record| record.version);
         store.put(LEADER, version.as_ref(), b"").await.ok()
     });
+
     tokio::select! {
         biased;
         () = heartbeats => {}
@@ -87,6 +92,7 @@ async fn checks_and_lag_sources_time_out_on_the_server_and_leave_no_setting() {
         .unwrap();
     let client = postgres::client(server.port).await;
     let slots = PostgresSlots::new(client.clone(), 0);
+
     run(
         &operator,
         "BEGIN; LOCK pg_replication_slots; ALTER VIEW pg_stat_activity RENAME TO locked",
@@ -96,6 +102,7 @@ async fn checks_and_lag_sources_time_out_on_the_server_and_leave_no_setting() {
     assert!(error.message().contains(LOCKED), "{error}");
     let state = result(PostgresCheck::new(client.clone()).watch_connections()).await;
     assert_failed_with(&state, LOCKED);
+
     run(&operator, "ROLLBACK").await;
     slots.poll().await.unwrap();
     let changed = "SELECT name FROM pg_settings WHERE source = 'session' AND name LIKE '%timeout'";

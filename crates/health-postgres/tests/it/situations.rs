@@ -44,6 +44,7 @@ impl Node {
             .stalled(CRITICAL)
             .silence(CRITICAL);
         let monitor = LagMonitor::with_options(&health, options.or(short)).unwrap();
+
         let poller = monitor.poll("db", source).interval(INTERVAL);
         let polls = poller.start().unwrap();
         health.start().unwrap();
@@ -139,6 +140,7 @@ async fn a_standby_alone_proves_nothing_but_notices_a_slow_link() {
         node.reports(Healthy, "unproven").await;
     };
     tokio::select! { () = writes => {}, () = recovers => {} }
+
     end(standby);
     end(primary);
 }
@@ -152,6 +154,7 @@ async fn a_cascade_is_compared_with_its_primary() {
     let [middle_node, leaf_node] =
         [&middle, &leaf].map(|standby| Node::start(pair(standby, &primary)));
     leaf_node.reports(Healthy, "caught up").await;
+
     set(&on_middle, "primary_conninfo", "").await;
     middle_node.reports(Unhealthy, "is not connected").await;
     write(&admin(primary.port).await, 1).await;
@@ -160,6 +163,7 @@ async fn a_cascade_is_compared_with_its_primary() {
             status.level == Level::Critical && status.is_proven()
         })
         .await;
+
     Node::start(pair(&leaf, &middle))
         .reports(Unhealthy, "where a primary is expected")
         .await;
@@ -172,10 +176,12 @@ async fn paused_replay_is_named_and_an_old_lag_is_critical_at_the_first_poll() {
     let standby = start_streaming_standby(&primary).await;
     let (on_primary, on_standby) = (admin(primary.port).await, admin(standby.port).await);
     set(&on_standby, "wal_receiver_status_interval", "1s").await;
+
     let node = Node::start(pair(&standby, &primary));
     node.reports(Healthy, "caught up").await;
     let alone = standby_source(&standby);
     alone.poll().await.unwrap();
+
     run(&on_standby, "SELECT pg_wal_replay_pause()").await;
     node.reports(Unhealthy, "replay is paused").await;
 
@@ -206,6 +212,7 @@ async fn paused_replay_is_named_and_an_old_lag_is_critical_at_the_first_poll() {
             (Level::Critical, Some(evidence))
         );
     }
+
     end(standby);
     end(primary);
 }
@@ -218,6 +225,7 @@ async fn a_delayed_standby_is_healthy_within_its_limits_and_a_blocked_one_says_w
     let strict = Node::start(pair(&standby, &primary));
     let with_limits = || Node::with(pair(&standby, &primary), lenient(STANDBY, None));
     strict.reports(Healthy, "caught up").await;
+
     run(&on_standby, "BEGIN; SELECT FROM load").await;
     run(&on_primary, "TRUNCATE load").await;
     strict
@@ -233,6 +241,7 @@ async fn a_delayed_standby_is_healthy_within_its_limits_and_a_blocked_one_says_w
     .await;
     let early = with_limits();
     early.reports(Healthy, STANDBY).await;
+
     write(&on_primary, 1).await;
     early
         .until("a standstill", |status| {
@@ -243,6 +252,7 @@ async fn a_delayed_standby_is_healthy_within_its_limits_and_a_blocked_one_says_w
     for node in [early, with_limits()] {
         node.reports(Healthy, "replay is delayed").await;
     }
+
     end(standby);
     end(primary);
 }
@@ -253,6 +263,7 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
     set(&admin(primary.port).await, "wal_level", "logical").await;
     primary.kill();
     primary.restart();
+
     let (on_primary, writer) = (admin(primary.port).await, admin(primary.port).await);
     let standby = start_streaming_standby(&primary).await;
     drop(admin(standby.port).await);
@@ -261,6 +272,7 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
         "SELECT pg_create_logical_replication_slot('feed', 'test_decoding')",
     )
     .await;
+
     let slots = || PostgresSlots::connect(&admin_address(primary.port), 1).unwrap();
     let sources: [&dyn LagSource; 4] = [
         &primary_source(&primary),
@@ -271,6 +283,7 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
     Node::start(primary_source(&primary))
         .reports(Healthy, "caught up")
         .await;
+
     run(&writer, "BEGIN").await;
     let consume = "SELECT pg_replication_slot_advance('feed', replay_lsn) \
                    FROM pg_stat_replication, pg_replication_slots WHERE replay_lsn > confirmed_flush_lsn";
@@ -293,11 +306,13 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
             sleep(INTERVAL * 5).await;
         }
     }
+
     write(&writer, 200).await;
     run(&writer, "COMMIT").await;
     Node::with(slots(), lenient("feed", Some(100_000)))
         .reports(Unhealthy, "limit 100000 (the slot has no consumer")
         .await;
+
     run(
         &on_primary,
         "SELECT pg_create_logical_replication_slot('subscription', 'pgoutput')",
@@ -306,6 +321,7 @@ async fn an_open_transaction_is_no_lag_and_a_slot_has_a_limit_in_bytes() {
     Node::with(slots(), lenient("feed", None))
         .reports(Unhealthy, "subscription: stopped")
         .await;
+
     end(standby);
     end(primary);
 }
@@ -322,12 +338,14 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
         wait_until_true(&admin(server.port).await, &sql).await;
     };
     connected(&primary, 2).await;
+
     let hosts = format!(
         "host=127.0.0.1,127.0.0.1 port={},{} user=postgres password={PASSWORD}",
         primary.port, successor.port
     );
     let node = || Node::start(PostgresPrimary::connect(&hosts, 2).unwrap());
     let old = node();
+
     let both_report = async |status, words| {
         for node in [&old, &node()] {
             node.reports(status, words).await;
@@ -338,6 +356,7 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
             assert_eq!(result.is_ok(), is_healthy, "{result:?}");
         }
     };
+
     let alerts = || {
         let alerts = old.monitor.alerts().into_iter();
         let alerts = alerts.filter(|alert| alert.kind == AlertKind::TooFewFollowers);
@@ -362,6 +381,7 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
         "{:?}",
         alerts()
     );
+
     replacement.restart();
     write(&admin(primary.port).await, 1).await;
     both_report(Healthy, "caught up").await;
@@ -376,6 +396,7 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
     })
     .await;
     both_report(Unhealthy, "1 of 2 required").await;
+
     let second = start_streaming_standby(&successor).await;
     both_report(Healthy, "caught up").await;
     for server in [replacement, first, second, successor] {
@@ -396,10 +417,12 @@ async fn a_standby_counts_as_promoted_only_if_it_is_the_primary_of_its_source() 
         let source = standby_source(&standby);
         Node::start(source.primary(ConnectionSource::connect(&hosts).unwrap()))
     };
+
     let (old, old_fixed) = (with_hosts(), Node::start(pair(&standby, &primary)));
     for node in [&old, &old_fixed] {
         node.reports(Healthy, "caught up").await;
     }
+
     Node::start(pair(&primary, &primary))
         .reports(Healthy, "no followers")
         .await;
@@ -409,6 +432,7 @@ async fn a_standby_counts_as_promoted_only_if_it_is_the_primary_of_its_source() 
     for node in [&old, &with_hosts()] {
         node.reports(Unhealthy, FAULT).await;
     }
+
     let new_fixed = pair(&standby, &primary);
     end(primary);
     for node in [old, with_hosts()] {
@@ -431,8 +455,10 @@ async fn reads_are_not_routed_to_a_standby_that_lacks_an_older_write() {
     let (writer, reader) = (admin(primary.port).await, admin(standby.port).await);
     let by_standby = Routed::start(STANDBY, pair(&standby, &primary));
     let by_primary = Routed::start(STANDBY, primary_source(&primary));
+
     write(&writer, 1).await;
     tokio::join!(by_standby.listed(), by_primary.listed());
+
     // A delay, unlike a pause, does not mark the standby as stopped.
     set(&reader, "recovery_min_apply_delay", "1h").await;
     wait_until_true(
@@ -445,6 +471,7 @@ async fn reads_are_not_routed_to_a_standby_that_lacks_an_older_write() {
         by_standby.assert_lacks_write(),
         by_primary.assert_lacks_write()
     );
+
     end(standby);
     end(primary);
 }

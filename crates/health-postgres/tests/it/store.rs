@@ -21,6 +21,7 @@ async fn the_store_conforms_through_each_source() {
     let address = address("app", server.port);
     // A stricter default isolation level must not make the members conflict.
     let strict = format!("{address}?options=-c%20default_transaction_isolation%3Dserializable");
+
     for kind in 0..3 {
         let store = |name| {
             let name = format!("{kind}-{name}");
@@ -48,8 +49,10 @@ async fn the_pool_may_be_exhausted_or_closed() {
             .await
             .unwrap();
     };
+
     let taken = (deadpool.get().await.unwrap(), sqlx.acquire().await.unwrap());
     new_stores_work().await;
+
     drop(taken);
     deadpool.close();
     sqlx.close().await;
@@ -62,6 +65,7 @@ async fn the_current_options_and_the_hook_of_an_sqlx_pool_apply() {
     let server = postgres::start().await;
     let client = postgres::client(server.port).await;
     run(&client, "CREATE SCHEMA shop").await;
+
     let pool = PgPoolOptions::new()
         .after_connect(|connection, _| {
             Box::pin(async move { connection.execute("SET search_path = shop").await.map(drop) })
@@ -69,6 +73,7 @@ async fn the_current_options_and_the_hook_of_an_sqlx_pool_apply() {
         .connect_lazy(&address("expired", server.port))
         .unwrap();
     let store = PostgresStore::new(pool.clone(), "shop");
+
     pool.set_connect_options(address("app", server.port).parse().unwrap());
     store.get(LEADER).await.unwrap();
     run(&client, "SELECT FROM shop.health_cluster").await;
@@ -86,6 +91,7 @@ async fn a_session_that_pgbouncer_shares_keeps_its_settings() {
              auth_type = any\npool_mode = transaction\ndefault_pool_size = 1\n\
              ignore_startup_parameters = extra_float_digits\n"
         );
+
         let path = directory.join("pgbouncer.ini");
         std::fs::write(&path, config).unwrap();
         let mut command = Command::new("pgbouncer");
@@ -96,10 +102,12 @@ async fn a_session_that_pgbouncer_shares_keeps_its_settings() {
         command.arg(path);
         command
     });
+
     for store in stores(&address("app", pooler.port)) {
         store.put(LEADER, None, b"").await.unwrap();
         store.put("member/a/1", None, b"").await.unwrap();
     }
+
     let changed = "SELECT FROM pg_settings WHERE setting <> reset_val AND name ~ 'timeout|commit'";
     let client = postgres::client(pooler.port).await;
     assert_eq!(client.execute(changed, &[]).await.unwrap(), 0);
@@ -138,6 +146,7 @@ async fn a_server_without_free_connections_refuses_until_it_has_one() {
     let admin = postgres::admin(server.port).await;
     // The refusal of a busy server arrives after the call has timed out.
     let slow_port = Proxy::start(server.port, SHORT * 2).1;
+
     for port in [server.port, slow_port] {
         for store in stores(&address("app", port)) {
             run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
@@ -156,18 +165,23 @@ async fn a_role_without_create_works_after_the_documented_migration() {
         .split("```")
         .find_map(|block| block.strip_prefix("sql"));
     let (create, grant) = migration.unwrap().split_once(';').unwrap();
+
     let server = postgres::start().await;
     let owner = postgres::open(&address("postgres", server.port))
         .await
         .unwrap();
     let address = address("app", server.port);
+
     run(&owner, "ALTER DATABASE service OWNER TO postgres").await;
     run(&owner, "REVOKE ALL ON SCHEMA public FROM PUBLIC").await;
     assert_refused(&address, "no schema has been selected").await;
+
     run(&owner, "GRANT USAGE ON SCHEMA public TO app").await;
     assert_refused(&address, "cannot create the table health_cluster").await;
+
     run(&owner, create).await;
     assert_refused(&address, "permission denied for table").await;
+
     run(&owner, grant).await;
     for store in stores(&address) {
         let large = vec![0xff; 256 * 1_024];
@@ -176,6 +190,7 @@ async fn a_role_without_create_works_after_the_documented_migration() {
         assert_eq!(store.get(LEADER).await.unwrap().unwrap().value, large);
         store.delete(LEADER, &version).await.unwrap();
     }
+
     // A member may have created the table before the migration runs.
     run(&owner, create).await;
     run(&owner, "ALTER TABLE health_cluster DROP version").await;
@@ -200,6 +215,7 @@ async fn members_create_the_table_at_the_same_time() {
             });
         }
         members.join_all().await;
+
         let store = PostgresStore::connect(&address, "shop").unwrap();
         assert_eq!(store.list("member/").await.unwrap().len(), 5);
         let service = postgres::client(server.port).await;
@@ -213,6 +229,7 @@ async fn versions_do_not_repeat_after_the_table_was_dropped() {
     let server = postgres::start().await;
     let store = PostgresStore::connect(&address("app", server.port), "shop").unwrap();
     let before = store.put(LEADER, None, b"a").await.unwrap();
+
     run(
         &*postgres::client(server.port).await,
         "DROP TABLE health_cluster",
@@ -233,9 +250,11 @@ async fn a_leader_that_was_replaced_cannot_write() {
     ];
     let table = "CREATE TABLE scheduler (epoch bigint NOT NULL); INSERT INTO scheduler VALUES (0)";
     run(&old, table).await;
+
     for _ in 0..2 {
         assert_eq!(old.execute(FENCE, &[&1_i64]).await.unwrap(), 1);
     }
+
     run(&new, "BEGIN").await;
     assert_eq!(new.execute(FENCE, &[&2_i64]).await.unwrap(), 1);
     // The old leader waits for the transaction of the new one.

@@ -31,6 +31,7 @@ async fn start(identity: Identity, root: &str) -> Server {
     let directory = server.directory().display().to_string();
     fs::write(format!("{directory}/right.pem"), root).unwrap();
     fs::write(format!("{directory}/data/pg_hba.conf"), RULES).unwrap();
+
     let admin = postgres::admin(server.port).await;
     for sql in [
         format!("CREATE ROLE plain LOGIN PASSWORD '{PASSWORD}' IN ROLE app"),
@@ -39,6 +40,7 @@ async fn start(identity: Identity, root: &str) -> Server {
     ] {
         run(&admin, &sql).await;
     }
+
     server.kill();
     server.restart();
     postgres::admin(server.port).await;
@@ -53,6 +55,7 @@ async fn assert_each(address: &str, expected: Result<(), &str>) {
         .unwrap()
         .get("key")
         .await;
+
     for error in [
         (!state.is_healthy()).then(|| state.message().to_owned()),
         lag.err().map(|error| error.to_string()),
@@ -78,6 +81,7 @@ async fn a_server_that_refuses_plain_text() {
     ] {
         fs::write(server.directory().join(name), pem).unwrap();
     }
+
     let (issuer, name) = (Err("UnknownIssuer"), Err("not valid for name"));
     for (user, host, query, expected) in [
         ("app", "127.0.0.1", "", Ok(())),
@@ -173,10 +177,12 @@ async fn a_server_that_refuses_plain_text() {
 async fn the_connector_of_the_service_is_used() {
     let authority = Authority::new();
     let server = start(authority.issue("localhost", 60), &authority.root).await;
+
     let tls = Tls::with_roots_pem(&authority.root).unwrap();
     let tls = MakeRustlsConnect::new(tls.client_config().unwrap());
     let config = address("app", server.port).replace("127.0.0.1", "localhost");
     let source = ConnectionSource::connect_with(config.parse().unwrap(), tls);
+
     let state = result(PostgresCheck::new(source.unwrap())).await;
     assert_eq!(detail(&state, "tls"), "\"as configured\"");
     postgres::end(server);
@@ -188,6 +194,7 @@ async fn a_server_without_tls() {
     let address = address("app", server.port);
     let state = result(PostgresCheck::connect(&address).unwrap()).await;
     assert_eq!(detail(&state, "tls"), "\"none\"");
+
     let required = PostgresCheck::connect(&format!("{address}?sslmode=require")).unwrap();
     assert_failed_with(&*result(required).await, "server does not support TLS");
     postgres::end(server);
@@ -204,6 +211,7 @@ async fn a_self_signed_certificate_of_version_1_is_accepted_unverified() {
         let mut openssl = Command::new("openssl");
         run_command(openssl.current_dir(&directory).args(arguments.split(' ')));
     }
+
     let [certificate, key] =
         ["certificate", "key"].map(|name| fs::read_to_string(directory.path().join(name)).unwrap());
     let server = start(Identity { certificate, key }, &Authority::new().root).await;

@@ -19,6 +19,7 @@ fn a_silent_address_is_skipped() {
             command
         });
         let _silent = TcpListener::bind(("127.0.0.1", server.port)).unwrap();
+
         for (name, content) in [
             ("hosts", "127.0.0.1 cache\n127.0.0.3 cache\n"),
             ("host.conf", "multi on\n"),
@@ -32,10 +33,12 @@ fn a_silent_address_is_skipped() {
                     .arg(format!("/etc/{name}")),
             );
         }
+
         block_on(async {
             let url = format!("redis://cache:{}", server.port);
             let state = result(RedisCheck::connect(&url).unwrap()).await;
             assert!(state.is_healthy(), "{state:?}");
+
             let broker = RedisPubSub::connect(&url).unwrap();
             let subscribed = tokio::time::timeout(WAIT_LIMIT, broker.subscribe("topic"));
             subscribed.await.unwrap().unwrap();

@@ -34,6 +34,7 @@ async fn start(arguments: impl Fn() -> Vec<String>) -> Vec<Server> {
             command.args(&arguments);
             command
         });
+
         run(
             &node,
             &format!("CLUSTER SET-CONFIG-EPOCH {}", nodes.len() + 1),
@@ -46,6 +47,7 @@ async fn start(arguments: impl Fn() -> Vec<String>) -> Vec<Server> {
         }
         nodes.push(node);
     }
+
     for node in &nodes {
         becomes(connect(node), Healthy, "responds").await;
     }
@@ -88,6 +90,7 @@ async fn the_checks_pass_on_a_sound_cluster_and_fail_with_a_dead_shard() {
         run(node, "CONFIG SET cluster-require-full-coverage no").await;
     }
     becomes(connect(&nodes[0]), Degraded, "only some keys").await;
+
     let monitored = Monitored::start(check());
     let is_refused = |state: &CheckState| state.message().contains("is not accepting connections");
     monitored.run_until("the dead shard", is_refused).await;
@@ -95,6 +98,7 @@ async fn the_checks_pass_on_a_sound_cluster_and_fail_with_a_dead_shard() {
     for _ in 0..10 {
         assert!(is_refused(&*monitored.run_now().await));
     }
+
     nodes[2].restart();
     monitored
         .run_until("the shard", CheckState::is_healthy)
@@ -110,6 +114,7 @@ async fn a_key_is_followed_into_a_migrating_slot() {
         let id: String = execute(&mut connection(other).await, "CLUSTER MYID").await;
         run(node, &format!("CLUSTER SETSLOT 15495 {state} {id}")).await;
     }
+
     let store = store(&nodes[0]);
     store.put(KEY, b"value").await.unwrap();
     assert_eq!(store.get(KEY).await.unwrap().unwrap(), b"value");
@@ -126,6 +131,7 @@ async fn redirections_keep_tls_also_where_nodes_announce_addresses() {
         arguments
     })
     .await;
+
     let (_, port): (String, u16) =
         execute(&mut connection(&nodes[0]).await, "CONFIG GET tls-port").await;
     let tls = Tls::with_roots_pem(&authority.root).unwrap();

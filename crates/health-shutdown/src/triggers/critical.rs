@@ -25,6 +25,7 @@ const GUARD_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
     let interval = (policy.after / 10).clamp(MIN_INTERVAL, MAX_INTERVAL);
     let mut failures = FailureTracker::new(policy.clone(), fastrand::f64(), clock::instant());
+
     loop {
         tokio::time::sleep(interval).await;
         let Some(shutdown) = handle.upgrade() else {
@@ -34,6 +35,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
         if shutdown.has_begun() || shutdown.workers.failure.get().is_some() {
             return;
         }
+
         let report = shutdown.health.report();
         // The time of a failure starts again when the maintenance ends.
         let is_suspended = is_in_maintenance(&shutdown.health);
@@ -43,6 +45,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
         let Some((check, since)) = failures.due(clock::instant()) else {
             continue;
         };
+
         // One more run confirms the failure. A run without a result leaves the check failing.
         let _ = shutdown.health.run_now(&check).await;
         let Some(failure) = current_failure(&shutdown, &policy, &check, since) else {
@@ -51,6 +54,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
         if failures.confirm(&check) {
             shutdown.critical.confirmed.fetch_add(1, Ordering::Relaxed);
         }
+
         let text = describe(&failure);
         if policy.is_dry_run {
             failures.ignore(&check);
@@ -60,6 +64,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
                 .write(move || tracing::warn!("not shutting down in a dry run: {text}"));
             continue;
         }
+
         if let Err(veto) = consult_guards(&policy.guards(&shutdown.health), &failure).await {
             if let Some(retry) = failures.veto(&check, clock::instant()) {
                 record_veto(&shutdown, &veto, retry, text);
@@ -67,6 +72,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
             }
             log_veto_timeout(&shutdown, policy.veto_timeout);
         }
+
         // The check may have recovered while the guards were asked.
         if current_failure(&shutdown, &policy, &check, since).is_some() {
             shutdown.begin(Reason::Critical(text));
@@ -79,6 +85,7 @@ pub(super) async fn await_permission(shutdown: &Inner, worker: &str, cause: &Fai
     let Some(policy) = &shutdown.policy else {
         return;
     };
+
     let since = clock::instant();
     let mut failure =
         CriticalFailure::new(&shutdown.health.report().node_id, worker, &cause.summary);
@@ -93,6 +100,7 @@ pub(super) async fn await_permission(shutdown: &Inner, worker: &str, cause: &Fai
             failure.lasted = clock::instant().saturating_duration_since(since);
         }
     };
+
     if tokio::time::timeout(policy.veto_timeout, permission)
         .await
         .is_err()
@@ -133,6 +141,7 @@ fn current_failure(
     if CheckObservation::new(&state, policy).is_none() || is_in_maintenance(&shutdown.health) {
         return None;
     }
+
     let mut failure =
         CriticalFailure::new(&shutdown.health.report().node_id, check, &state.reason());
     failure.runs = state.consecutive_failures();

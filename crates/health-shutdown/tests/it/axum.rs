@@ -86,11 +86,13 @@ async fn load(address: SocketAddr, stop: impl FnOnce()) {
         })
     });
     let clients: Vec<_> = clients.collect();
+
     eventually("the first requests", || {
         Some(done.load(Ordering::Relaxed)).filter(|done| *done < WARM_UP_REQUESTS)
     })
     .await;
     stop();
+
     let mut failures = 0;
     while failures < FAILURE_THRESHOLD {
         tokio::time::sleep(PROBE_INTERVAL).await;
@@ -100,6 +102,7 @@ async fn load(address: SocketAddr, stop: impl FnOnce()) {
             _ => failures + 1,
         };
     }
+
     stopped.store(true, Ordering::Release);
     for client in clients {
         client.await.unwrap();
@@ -111,6 +114,7 @@ async fn clients_that_follow_readiness_lose_no_request() {
     let (health, shutdown) = running();
     let shutdown = shutdown.drain_delay(DRAIN_DELAY).install().unwrap();
     let (listener, address) = bind().await;
+
     let (report, ()) = tokio::join!(
         shutdown.serve(|stop| axum::serve(listener, app(&health)).with_graceful_shutdown(stop)),
         load(address, || shutdown.request("a test"))
@@ -125,6 +129,7 @@ async fn a_report_is_not_clean_if_a_server_stopped_too_early() {
         let (health, shutdown) = running();
         let drain_delay = Duration::from_millis(500);
         let shutdown = shutdown.drain_delay(drain_delay).install().unwrap();
+
         let announced = shutdown.announced();
         let too_early = async move {
             if !ends_by_itself {
@@ -134,6 +139,7 @@ async fn a_report_is_not_clean_if_a_server_stopped_too_early() {
         let (listener, _) = bind().await;
         let server = |_| axum::serve(listener, app(&health)).with_graceful_shutdown(too_early);
         shutdown.spawn_server("http", server).unwrap();
+
         if !ends_by_itself {
             shutdown.request("a test");
         }
@@ -160,6 +166,7 @@ async fn a_report_is_not_clean_if_a_server_still_had_requests_at_its_deadline() 
         .phase_deadline(Phase::DrainInFlight, Duration::from_millis(200))
         .install()
         .unwrap();
+
     let (listener, address) = bind().await;
     let (entered, mut requests) = tokio::sync::mpsc::unbounded_channel();
     let hangs = || async move {
@@ -169,11 +176,13 @@ async fn a_report_is_not_clean_if_a_server_still_had_requests_at_its_deadline() 
     let app = app(&health).route("/hangs", get(hangs));
     let server = |stop| axum::serve(listener, app).with_graceful_shutdown(stop);
     shutdown.spawn_server("http", server).unwrap();
+
     let client = tokio::spawn(async move {
         let mut stream = TcpStream::connect(address).await.unwrap();
         request(&mut stream, "/hangs").await
     });
     requests.recv().await.unwrap();
+
     shutdown.request("a test");
     let report = shutdown.run().await;
     assert_eq!(report.exit_code(), 71, "{report}");

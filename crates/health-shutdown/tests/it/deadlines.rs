@@ -32,6 +32,7 @@ async fn a_step_that_hangs_is_cancelled_then_aborted() {
     shutdown
         .add_step(Phase::CloseResources, journal.takes("pool", 1))
         .unwrap();
+
     shutdown.request("a test");
     let report = shutdown.run().await;
     assert_eq!(
@@ -58,6 +59,7 @@ async fn a_step_that_ends_when_it_is_cancelled_has_succeeded() {
     shutdown
         .add_step(Phase::Flush, queue.deadline(secs(1)))
         .unwrap();
+
     shutdown.request("a test");
     let report = shutdown.run().await;
     assert_eq!(results(&report), [Late]);
@@ -77,6 +79,7 @@ async fn the_shutdown_ends_at_its_deadline() {
     shutdown
         .add_step(Phase::CloseResources, journal.takes("pool", 1))
         .unwrap();
+
     shutdown.request("a test");
     let report = shutdown.run().await;
     assert_eq!(report.elapsed.as_secs(), 10, "{report}");
@@ -105,6 +108,7 @@ async fn later_steps_keep_a_fifth_whatever_holds_up_the_drain() {
         shutdown
             .add_step(Phase::Flush, journal.takes("queue", 4))
             .unwrap();
+
         shutdown.request("a test");
         let report = shutdown.serve(|stop| stop).await;
         assert_eq!(report.still_running, ["hangs"], "{report}");
@@ -123,6 +127,7 @@ async fn a_phase_ends_at_its_deadline_and_the_next_one_begins() {
         .phase_deadline(Phase::DrainInFlight, secs(2))
         .install()
         .unwrap();
+
     let journal = Journal::new();
     shutdown
         .add_step(Phase::DrainInFlight, journal.hangs("requests"))
@@ -136,6 +141,7 @@ async fn a_phase_ends_at_its_deadline_and_the_next_one_begins() {
     shutdown
         .add_step(Phase::CloseResources, journal.takes("pool", 1))
         .unwrap();
+
     shutdown.request("a test");
     let report = shutdown.run().await;
     assert_eq!(report.elapsed.as_secs(), 3, "{report}");
@@ -159,6 +165,7 @@ async fn errors_and_panics_are_reported() {
 
     let (_health, shutdown) = running();
     let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
+
     shutdown
         .add_step(
             Phase::Announce,
@@ -200,6 +207,7 @@ async fn errors_and_panics_are_reported() {
     shutdown
         .add_step(Phase::CloseResources, Step::new("pool", |_| async {}))
         .unwrap();
+
     shutdown.request("a test");
     let report = shutdown.run().await;
     let expected = [Panicked, Panicked, Panicked, Failed, Panicked, Done];
@@ -232,6 +240,7 @@ async fn a_run_that_is_dropped_aborts_its_steps() {
         std::future::pending::<()>().await;
     });
     shutdown.add_step(Phase::Flush, queue).unwrap();
+
     shutdown.request("a test");
     let run = tokio::time::timeout(secs(1), shutdown.run()).await;
     assert!(run.is_err());
@@ -286,12 +295,14 @@ proptest! {
             .build()
             .unwrap();
         let timings = Arc::default();
+
         let report = runtime.block_on(async {
             let (_health, mut shutdown) = running();
             for (phase, deadline) in &phases {
                 shutdown = shutdown.phase_deadline(Phase::ALL[*phase], Duration::from_millis(*deadline));
             }
             let shutdown = shutdown.install().unwrap();
+
             for (index, any) in steps.iter().enumerate() {
                 let (timings, takes) = (Arc::clone(&timings), any.takes);
                 let mut step = Step::new(index.to_string(), move |_| async move {
@@ -308,16 +319,19 @@ proptest! {
                 let phase = Phase::ALL[any.phase];
                 shutdown.add_step(phase, step).unwrap();
             }
+
             shutdown.request("a test");
             let report = shutdown.run().await;
             // Aborted steps are dropped by the runtime.
             tokio::task::yield_now().await;
             report
         });
+
         prop_assert!(report.elapsed < Duration::from_millis(25_010), "{}", report);
         let skipped = results(&report).iter().filter(|result| **result == Skipped).count();
         let timings = timings.lock().unwrap();
         prop_assert_eq!(timings.len() + skipped, steps.len(), "{}", report);
+
         let order = |step: &AnyStep| (step.phase, step.priority);
         for (first, _, end) in timings.iter() {
             for (second, start, _) in timings.iter() {

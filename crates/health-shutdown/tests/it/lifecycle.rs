@@ -34,6 +34,7 @@ async fn steps_run_by_phase_then_by_priority() {
     shutdown
         .add_step(Phase::StopIntake, journal.takes("grpc", 3))
         .unwrap();
+
     shutdown.request("a test");
     let report = shutdown.run().await;
     assert_eq!(
@@ -66,6 +67,7 @@ async fn readiness_fails_before_anything_stops_and_liveness_does_not() {
     let (health, shutdown) = running();
     let shutdown = shutdown.install().unwrap();
     assert!(health.verdict(Probe::Ready).passing);
+
     let node = health.clone();
     shutdown
         .add_step(
@@ -81,9 +83,11 @@ async fn readiness_fails_before_anything_stops_and_liveness_does_not() {
             }),
         )
         .unwrap();
+
     shutdown.request("a test");
     // Before the steps run.
     assert!(!health.verdict(Probe::Ready).passing);
+
     let report = shutdown.run().await;
     assert_eq!(report.exit_code(), 0, "{report}");
     assert!(health.verdict(Probe::Live).passing);
@@ -100,6 +104,7 @@ async fn the_first_reason_counts_and_waiters_learn_it() {
         async move { shutdown.announced().await }
     });
     tokio::task::yield_now().await;
+
     shutdown.request("first");
     shutdown.request("second");
     assert!(shutdown.is_announced());
@@ -115,6 +120,7 @@ async fn a_request_before_the_start_ends_through_the_same_phases() {
         .register_reporter(ReporterSpec::new("migration"))
         .unwrap();
     let shutdown = in_process(&health).install().unwrap();
+
     std::thread::scope(|scope| {
         scope.spawn(|| shutdown.request("from a thread without a runtime"));
     });
@@ -122,6 +128,7 @@ async fn a_request_before_the_start_ends_through_the_same_phases() {
     let _ = tokio::time::timeout(Duration::ZERO, shutdown.announced())
         .await
         .unwrap();
+
     let journal = Journal::new();
     shutdown
         .add_step(Phase::CloseResources, journal.takes("file", 0))
@@ -147,6 +154,7 @@ async fn the_report_can_be_read_during_the_shutdown() {
             }),
         )
         .unwrap();
+
     shutdown.request("a test");
     let run = tokio::spawn({
         let shutdown = shutdown.clone();
@@ -168,6 +176,7 @@ async fn settings_that_cannot_work_are_refused() {
     shutdown.add_step(Phase::Flush, step("a")).unwrap();
     shutdown.request("a test");
     assert_eq!(shutdown.run().await.exit_code(), 0);
+
     let other = || in_process(&health);
     for (error, expected) in [
         (

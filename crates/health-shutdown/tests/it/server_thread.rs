@@ -34,11 +34,13 @@ async fn a_server_is_polled_while_a_handler_occupies_the_runtime() {
             occupy.send(()).unwrap();
             released.recv_timeout(WAIT_LIMIT).unwrap();
         });
+
         occupied.await.unwrap();
         release.send(()).unwrap();
         handler.await.unwrap();
         stop.await;
     }
+
     let shutdown = builder().install().unwrap();
     shutdown.spawn_server("admin", server).unwrap();
     shutdown.request("a test");
@@ -73,9 +75,11 @@ fn a_server_that_ends_early_has_the_same_report_on_either_runtime() {
                 _ => Ok(()),
             }
         };
+
         let report = builder.install().unwrap().serve(server).await;
         assert_eq!(report.exit_code(), 71, "{report}");
         assert!(report.reason.to_string().contains(how), "{report}");
+
         let mentions = report.to_string().matches("a test").count();
         let step = &report.steps[0];
         format!(
@@ -83,6 +87,7 @@ fn a_server_that_ends_early_has_the_same_report_on_either_runtime() {
             report.reason, step.result, step.error
         )
     }
+
     let name = "server_thread::a_server_that_ends_early_has_the_same_report_on_either_runtime";
     alone(name, || {
         for on_panic in [false, true] {
@@ -105,6 +110,7 @@ fn the_deadline_drops_the_server() {
             let _held = (held, stop);
             pending::<()>().await;
         };
+
         assert_eq!(shutdown.serve(server).await.exit_code(), 124);
         timeout(WAIT_LIMIT, dropped).await.unwrap().unwrap_err();
     }
@@ -118,6 +124,7 @@ fn a_server_that_blocks_stops_neither_the_later_steps_nor_the_drop_of_the_runtim
         stop.await;
         released.recv_timeout(WAIT_LIMIT)
     };
+
     let report = multi_thread().block_on(async {
         let builder = builder().phase_deadline(Phase::DrainInFlight, secs(1));
         let shutdown = builder.install().unwrap();
@@ -126,6 +133,7 @@ fn a_server_that_blocks_stops_neither_the_later_steps_nor_the_drop_of_the_runtim
         shutdown.add_step(Phase::Flush, flush).unwrap();
         shutdown.serve(server).await
     });
+
     let results: Vec<_> = report.steps.iter().map(|step| step.result).collect();
     assert_eq!(results, [Some(StepResult::Aborted), Some(StepResult::Done)]);
     release.send(()).unwrap();
@@ -141,10 +149,12 @@ async fn a_cancelled_serve_leaves_the_server_running() {
         stop.await;
         finish.send(()).unwrap();
     };
+
     tokio::select! {
         report = shutdown.serve(server) => panic!("{report}"),
         _ = started => {}
     }
+
     shutdown.request("a test");
     assert_eq!(shutdown.run().await.exit_code(), 0);
     finished.await.unwrap();
@@ -155,6 +165,7 @@ fn the_port_is_free_and_the_thread_has_ended_once_the_runtime_is_dropped() {
     thread_local! {
         static UNTIL_THREAD_ENDS: RefCell<Option<Arc<()>>> = const { RefCell::new(None) };
     }
+
     fn run(keeps_handle: bool) {
         let listener = net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
@@ -167,6 +178,7 @@ fn the_port_is_free_and_the_thread_has_ended_once_the_runtime_is_dropped() {
             stop.await;
             drop(listener);
         };
+
         let shutdown = multi_thread().block_on(async {
             let shutdown = builder().install().unwrap();
             shutdown.spawn_server("api", server).unwrap();
@@ -177,6 +189,7 @@ fn the_port_is_free_and_the_thread_has_ended_once_the_runtime_is_dropped() {
         assert_eq!(thread.strong_count(), 0);
         assert!(shutdown.is_none_or(|shutdown| !shutdown.is_announced()));
     }
+
     // A process that another test starts would keep the listener open until its `exec`.
     let name =
         "server_thread::the_port_is_free_and_the_thread_has_ended_once_the_runtime_is_dropped";

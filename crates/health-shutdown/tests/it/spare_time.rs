@@ -70,6 +70,7 @@ async fn slow_parts_finish_and_hanging_ones_cut_off_no_other() {
         (25, &[Step(Announce, HANGS, None), Worker(60, 13)], "-+", 71),
         (55, &[Worker(10, HANGS), Step(Flush, 4, None)], "-+", 124),
     ];
+
     for (deadline, parts, expected, code) in cases {
         let report = stop(service(deadline, parts)).await;
         let mark = |result| {
@@ -112,9 +113,11 @@ async fn an_aborted_step_names_the_setting_that_would_give_it_more_time() {
         .unwrap();
     let hangs = Step::new("queue", |_| pending::<()>());
     with_phase_deadline.add_step(Flush, hangs).unwrap();
+
     let before_a_step = service(25, &[Part::Worker(10, HANGS)]);
     let later = Step::new("later", |_| async {}).priority(1);
     before_a_step.add_step(StopServices, later).unwrap();
+
     for (shutdown, setting) in [
         (
             service(25, &[Part::Step(Flush, HANGS, Some(3))]),

@@ -44,6 +44,7 @@ fn serve(
         });
         app.wrap(endpoints.clone())
     });
+
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let server = server.workers(2).shutdown_timeout(0).listen(listener);
@@ -82,6 +83,7 @@ async fn one_call_mounts_the_endpoints_beside_the_routes_of_the_application() {
                 .route("/{any:.*}", own()),
         );
     });
+
     for (request, headers, expected) in [
         ("GET /api/readyz", "", r#""ready":true"#),
         ("HEAD /api/readyz", "", "200 OK"),
@@ -119,6 +121,7 @@ async fn the_routes_wait_for_a_startup_task_and_the_probes_do_not() {
     let address = serve(&shutdown, endpoints, |app| {
         app.route("/{any:.*}", web::to(|| async { "own route" }));
     });
+
     for (request, expected) in [
         ("GET /", "503 Service"),
         ("POST /jobs", "retry-after: 5"),
@@ -127,6 +130,7 @@ async fn the_routes_wait_for_a_startup_task_and_the_probes_do_not() {
     ] {
         expect(send(address, request, "").await, expected).await;
     }
+
     let mut events = health.subscribe();
     finish.send(()).unwrap();
     events.next().await.unwrap();
@@ -145,6 +149,7 @@ async fn a_stopping_node_ends_keep_alive_except_for_upgrades() {
         };
         app.route("/socket", web::to(upgrade));
     });
+
     shutdown.request("a test");
     for (request, expected) in [
         ("GET /", "connection: close"),
@@ -169,6 +174,7 @@ async fn a_silent_event_stream_does_not_hold_up_the_shutdown() {
         };
         app.route("/", web::to(events));
     });
+
     let client = send(address, "GET /", "").await;
     client.peek(&mut [0]).await.unwrap();
     shutdown.request("a test");
@@ -196,6 +202,7 @@ async fn the_events_of_a_post_may_pause_during_the_shutdown() {
         };
         app.route("/", web::to(answer));
     });
+
     let client = send(address, "POST /", "content-length: 0\r\n").await;
     client.peek(&mut [0]).await.unwrap();
     shutdown.request("a test");
@@ -207,6 +214,7 @@ async fn the_events_of_a_post_may_pause_during_the_shutdown() {
 async fn a_request_may_depend_on_the_runtime_of_an_idle_worker() {
     let (health, shutdown) = node();
     let shutdown = shutdown.install().unwrap();
+
     // Like a connection in a pool, the task lives on the worker that created it.
     let state = Arc::new((Mutex::new(None::<rt::task::JoinHandle<()>>), Notify::new()));
     let shared = state.clone();
@@ -229,10 +237,12 @@ async fn a_request_may_depend_on_the_runtime_of_an_idle_worker() {
         };
         app.route("/", web::to(handler));
     });
+
     // actix assigns connections to its workers in turn.
     expect(send(address, "GET /", "").await, "pooled").await;
     let in_flight = send(address, "GET /", "").await;
     state.1.notified().await;
+
     shutdown.request("a test");
     assert_eq!(shutdown.run().await.exit_code(), 0);
     expect(in_flight, "Ok(())").await;
@@ -252,6 +262,7 @@ async fn a_late_request_is_served_and_does_not_keep_the_port_open() {
         };
         app.route("/", web::to(handler));
     });
+
     let mut begin = async || {
         let stream = send(address, "GET /", "").await;
         let respond = timeout(WAIT_LIMIT, requests.recv()).await.unwrap().unwrap();
@@ -260,6 +271,7 @@ async fn a_late_request_is_served_and_does_not_keep_the_port_open() {
             expect(stream, "done").await;
         }
     };
+
     let clients = async {
         let finish_early = begin().await;
         shutdown.request("a test");
@@ -288,6 +300,7 @@ async fn a_request_that_is_cut_off_gives_exit_code_124() {
         };
         app.app_data(data.clone()).route("/", web::to(hang));
     });
+
     let _in_flight = send(address, "GET /", "").await;
     entered.notified().await;
     shutdown.request("a test");
@@ -301,9 +314,11 @@ async fn the_future_can_be_stored_and_spawned_and_starts_nothing_before() {
         server: ActixServing,
     }
     static HAS_STARTED: AtomicBool = AtomicBool::new(false);
+
     let health = Health::new();
     let shutdown = Shutdown::builder(&health).drain_delay(Duration::ZERO);
     let shutdown = shutdown.install().unwrap();
+
     let endpoints = HealthMiddleware::new(&health);
     let server = HttpServer::new(move || {
         HAS_STARTED.store(true, Ordering::Relaxed);
@@ -314,6 +329,7 @@ async fn the_future_can_be_stored_and_spawned_and_starts_nothing_before() {
     let application = Application {
         server: shutdown.serve_actix(server),
     };
+
     let early = send(address, "GET /readyz", "").await;
     sleep(Duration::from_millis(200)).await;
     assert!(!HAS_STARTED.load(Ordering::Relaxed));

@@ -63,6 +63,7 @@ fn a_real_trace_has_a_status_for_each_row() {
     let traced = rows(TRACE.as_bytes());
     let replayed = good(&["--horizon", "10,30"], TRACE);
     assert_eq!(replayed.len(), traced.len());
+
     let mut stalled = Vec::new();
     let mut alerts = Vec::new();
     for (row, traced) in replayed.iter().zip(&traced) {
@@ -80,9 +81,11 @@ fn a_real_trace_has_a_status_for_each_row() {
             alerts.push(row["alerts"].as_str());
         }
     }
+
     assert!(!replayed[0].contains_key("forecast_60"));
     // The last progress before the pause is at 150.495 s.
     assert!((180.495..=181.495).contains(&stalled[0]), "{}", stalled[0]);
+
     let critical = replayed
         .iter()
         .find(|row| row["level"] == "critical")
@@ -97,6 +100,7 @@ fn a_real_trace_has_a_status_for_each_row() {
     assert!((first - ahead).abs() < 10.0, "{first} and {ahead}");
     assert_eq!(critical["breach_in_secs"], "0.0000");
     assert!(critical["alerts"].contains("lag:firing"), "{critical:?}");
+
     let all = alerts.join(" ");
     for word in ["stalled:firing", "stalled:resolved", "lag:resolved"] {
         assert!(all.contains(word), "{word}: {all}");
@@ -108,6 +112,7 @@ fn traces_of_other_programs_are_read() {
     let plain = "t_secs,leader_pos,applied_pos\n0,100,100\n10,200,150\n";
     let expected = good(&[], plain);
     assert_eq!(expected[1]["lag_secs"], "5.0000");
+
     for (case, text) in [
         ("crlf", plain.replace('\n', "\r\n")),
         ("mark", format!("\u{feff}{plain}")),
@@ -127,6 +132,7 @@ fn traces_of_other_programs_are_read() {
         }
         assert_eq!(found.len(), 2, "{case}");
     }
+
     assert_eq!(good(&[], "t_secs,leader_pos,applied_pos\n").len(), 0);
     let most = u64::MAX;
     let far = format!("t_secs,leader_pos,applied_pos\n0,{most},0\n1e9,{most},{most}\n");
@@ -171,6 +177,7 @@ fn an_invalid_row_ends_the_replay_after_the_rows_before_it() {
         let clean = good(&[], &format!("{head}3,40,40\n"));
         assert_eq!(rows, clean, "a skipped row changes nothing");
     }
+
     // With all line endings, and with empty lines.
     for (text, line) in [
         ("2,x,30\n".replace('\n', "\r\n"), 4),
@@ -183,6 +190,7 @@ fn an_invalid_row_ends_the_replay_after_the_rows_before_it() {
         let line = format!("line {line}: ");
         assert!(complaint.contains(&line), "{text:?}: {complaint}");
     }
+
     let raw = [head.as_bytes(), b"2,\xff\xfe,30\n3,40,40\n"].concat();
     assert_eq!(bad(&["--skip-bad"], &raw).2.len(), 3);
 }
@@ -201,6 +209,7 @@ fn an_unclosed_quote_affects_only_its_own_row() {
         let line = format!("line {line}: ");
         assert!(complaint.contains(&line), "{row}: {complaint}");
     }
+
     // In an unused column it does not matter.
     let text = format!("{head}1,20,20,\"c\n2,30,30,d\n");
     assert_eq!(good(&[], &text).len(), 3);
@@ -213,6 +222,7 @@ fn an_endless_line_is_skipped() {
     let (code, complaint, rows) = bad(&["--skip-bad"], text.as_bytes());
     assert_eq!((code, rows.len()), (0, 2), "{complaint}");
     assert!(complaint.len() < 500 && complaint.contains("line 3: "));
+
     let endless = format!("t_secs,leader_pos,applied_pos\n0,1,1\n{long}{long}\n2,3,3\n");
     let (code, complaint, rows) = bad(&["--skip-bad"], endless.as_bytes());
     assert_eq!((code, rows.len()), (0, 2), "{complaint}");
@@ -255,6 +265,7 @@ fn conditions_and_levels_of_synthetic_traces() {
             rows.collect::<String>()
         )
     };
+
     let ahead = good(&[], &trace(&mut (0..5).map(|t| (t, 100 + t, 150))));
     assert_eq!(ahead[0]["conditions"], "follower_ahead");
     let nothing = [
@@ -268,6 +279,7 @@ fn conditions_and_levels_of_synthetic_traces() {
         "{:?}",
         ahead[4]
     );
+
     let back = trace(&mut (0..10).map(|t| {
         (
             t,
@@ -279,11 +291,13 @@ fn conditions_and_levels_of_synthetic_traces() {
     assert!(back[4]["conditions"].is_empty());
     assert_eq!(back[5]["conditions"], "reset");
     assert!(back[9]["conditions"].is_empty());
+
     let silent = trace(&mut (0..10).chain(60..70).map(|t| (t, t, t)));
     let silent = good(&[], &silent);
     assert_eq!(silent[10]["conditions"], "no_data");
     assert_eq!(silent[10]["alerts"], "no_data:firing");
     assert!(silent[11]["conditions"].is_empty());
+
     let stop = trace(&mut (0..40).map(|t| (t, 100 * t, 100 * t.min(10))));
     let limit = good(&["--threshold", "10", "--horizon", "5"], &stop);
     assert_eq!(limit[20]["level"], "critical");
@@ -300,6 +314,7 @@ fn a_long_trace_is_streamed_and_a_closed_pipe_is_no_error() {
         writeln!(text, "{row}.25,{position},{position},{note}").unwrap();
     }
     assert!(text.len() > 10_000_000);
+
     let mut child = Command::new(binary("lag_replay"))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -308,6 +323,7 @@ fn a_long_trace_is_streamed_and_a_closed_pipe_is_no_error() {
         .unwrap();
     let mut stdin = child.stdin.take().unwrap();
     let mut stdout = child.stdout.take().unwrap();
+
     let written = std::thread::scope(|scope| {
         let text = &text;
         let writer = scope.spawn(move || stdin.write_all(text.as_bytes()));

@@ -30,6 +30,7 @@ async fn start(store: &MemoryStore, count: usize) -> Vec<Replica> {
             .print_report(false)
             .install()
             .unwrap();
+
         let cluster = Cluster::builder(&health)
             .lease(Duration::from_secs(3))
             .interval(Duration::from_secs(1))
@@ -39,6 +40,7 @@ async fn start(store: &MemoryStore, count: usize) -> Vec<Replica> {
         cluster
             .register_recovery(Recovery::on_errors(shutdown.clone()))
             .unwrap();
+
         health.start().unwrap();
         replicas.push(Replica {
             health,
@@ -80,6 +82,7 @@ async fn errors_restart_one_member_and_only_while_most_are_well() {
                     'B' if second == 10 => (50, StatusCode::BAD_GATEWAY),
                     _ => (5, StatusCode::NOT_FOUND),
                 };
+
                 let app = Router::new()
                     .route("/", get(move || async move { status }))
                     .layer(replica.requests.clone());
@@ -92,6 +95,7 @@ async fn errors_restart_one_member_and_only_while_most_are_well() {
             }
             sleep(Duration::from_secs(1)).await;
         }
+
         let restarted = replicas
             .iter()
             .zip(members.chars())
@@ -101,6 +105,7 @@ async fn errors_restart_one_member_and_only_while_most_are_well() {
             "E".repeat(expected),
             "{members}"
         );
+
         for replica in replicas {
             replica.cluster.leave().await;
         }
@@ -111,6 +116,7 @@ async fn errors_restart_one_member_and_only_while_most_are_well() {
 async fn only_an_outlier_loses_weight_and_traffic_does_not_change_the_summary() {
     let store = MemoryStore::new();
     let replicas = start(&store, 9).await;
+
     // How many members are slow, their requests per second, and their weight.
     for (slow, rate, weight) in [
         (1, 5, 10),
@@ -132,6 +138,7 @@ async fn only_an_outlier_loses_weight_and_traffic_does_not_change_the_summary() 
             sleep(Duration::from_secs(1)).await;
             summaries.push(store.get(keys::SUMMARY).await.unwrap());
         }
+
         assert!(summaries[20].is_some() && summaries[20] == summaries[39]);
         let weights: Vec<_> = replicas
             .iter()

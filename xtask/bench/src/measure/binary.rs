@@ -55,6 +55,7 @@ pub(crate) fn run(table: &Table) -> Result<()> {
     let dependencies = OUR_DEPENDENCIES.replace("ROOT", &build::workspace().to_string_lossy());
     let (time, size, memory) = measure(&dependencies, OURS)?;
     let (base_time, base_size, base_memory) = measure("", HAND_WRITTEN)?;
+
     table.add(
         CLEAN_BUILD,
         time / base_time,
@@ -80,6 +81,7 @@ fn measure(dependencies: &str, code: &str) -> Result<(f64, f64, f64)> {
         project.join("Cargo.lock"),
     )?;
     build::run(build::cargo().arg("fetch").current_dir(project))?;
+
     let begin = cpu_time_of_children()?;
     build::run(
         build::cargo()
@@ -91,6 +93,7 @@ fn measure(dependencies: &str, code: &str) -> Result<(f64, f64, f64)> {
             .current_dir(project),
     )?;
     let time = cpu_time_of_children()? - begin;
+
     let program = project.join("target/release/service");
     let bytes = u32::try_from(program.metadata()?.len())?;
     let mut service = Command::new(program).spawn()?;

@@ -31,6 +31,7 @@ pub(crate) fn run(table: &Table) -> Result<()> {
         let node = Server::start_example(&program, flags)?;
         let stop = AtomicBool::new(false);
         let (mut latencies, mut failures) = (Vec::new(), 0_u32);
+
         let connections: u32 = scope(|threads| {
             let floods = [(); 2].map(|()| threads.spawn(|| flood(node.address, &stop)));
             let end = now() + DURATION;
@@ -42,10 +43,12 @@ pub(crate) fn run(table: &Table) -> Result<()> {
                 }
                 sleep(PROBE_INTERVAL);
             }
+
             stop.store(true, Ordering::Relaxed);
             let counts = floods.into_iter().filter_map(|flood| flood.join().ok());
             counts.sum()
         });
+
         let details = format!(
             "{case}; {connections} connections, {} probes",
             latencies.len()

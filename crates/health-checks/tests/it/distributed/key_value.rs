@@ -16,6 +16,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
     use Cause::{Panic, Reported, Timeout};
     use CheckStatus::{Degraded, Healthy, Unhealthy};
     let none = Fault::None;
+
     for (put, get, status, cause, word, message) in [
         (none, none, Healthy, Reported, "ok", "the value took 0 ms"),
         (
@@ -135,6 +136,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_key() {
         let store = FaultyKeyValue::default();
         store.on_put().always(put);
         store.on_get().always(get);
+
         let state = result(KeyValueCheck::new(store.clone())).await;
         let case = format!("{put:?} {get:?}: {state:?}");
         assert_eq!((state.status(), state.cause()), (status, cause), "{case}");
@@ -160,6 +162,7 @@ async fn a_slow_value_is_healthy_within_the_limit() {
         let store = FaultyKeyValue::default();
         store.on_put().always(Fault::Delay(delay));
         let check = KeyValueCheck::new(store.clone()).propagation(propagation);
+
         let state = result(check).await;
         assert_eq!(state.is_healthy(), healthy, "{state:?}");
         assert_eq!(detail(&state, "looks"), looks, "{state:?}");
@@ -176,6 +179,7 @@ fn constructors_validate_and_default() {
     }
     assert!(problem(check().limits(Duration::ZERO, secs(1))).is_some());
     assert!(problem(check().limits(secs(2), secs(1))).is_some());
+
     let registration: Registration = check().into();
     let spec = registration.spec();
     assert_eq!(

@@ -28,11 +28,13 @@ async fn the_key_of_a_dropped_run_is_deleted_by_the_next_run() {
     let store = FaultyKeyValue::default();
     let registration: Registration = KeyValueCheck::new(store.clone()).into();
     let check = Monitored::start(registration.wrap(DropsRuns));
+
     for faults in [store.on_put(), store.on_get(), store.on_delete()] {
         faults.always(Fault::HangAfter);
         assert!(!check.run_now().await.is_healthy());
         faults.always(Fault::None);
         assert!(store.keys().len() <= 1, "{:?}", store.keys());
+
         let state = check.run_now().await;
         assert!(state.is_healthy(), "{state:?}");
         assert!(store.keys().is_empty());
@@ -58,6 +60,7 @@ async fn keys_that_cannot_be_deleted_do_not_add_up() {
         let store = FaultyKeyValue::default();
         store.on_delete().always(fault);
         let check = Monitored::start(KeyValueCheck::new(store.clone()));
+
         for (status, cause, message) in [
             (Degraded, Cause::Reported, "the next run will try again"),
             (Unhealthy, cause, refused),
@@ -72,6 +75,7 @@ async fn keys_that_cannot_be_deleted_do_not_add_up() {
             assert!(state.message().contains(message), "{state:?}");
             assert_eq!(store.keys().len(), 1);
         }
+
         store.on_delete().always(Fault::None);
         assert!(check.run_now().await.is_healthy());
         assert!(store.keys().is_empty());
@@ -86,6 +90,7 @@ async fn a_store_that_hangs_is_a_timeout_in_each_run() {
         operation.always(Fault::Hang);
     }
     let check = Monitored::start(KeyValueCheck::new(store.clone()));
+
     for message in [
         "putting timed out after 15 s",
         "deleting the key of an earlier run timed out after 15 s",
@@ -97,6 +102,7 @@ async fn a_store_that_hangs_is_a_timeout_in_each_run() {
         assert_eq!(state.message(), message);
         assert_eq!(detail(&state, "result"), "timeout");
     }
+
     for operation in [store.on_put(), store.on_delete()] {
         operation.always(Fault::None);
     }
@@ -116,6 +122,7 @@ async fn a_put_without_an_answer_is_deleted_twice() {
     // own.
     deletes.script([Fault::None, Fault::None], Fault::Fail);
     let check = Monitored::start(KeyValueCheck::new(store.clone()));
+
     for keys in [0, 1] {
         check.run_now().await;
         assert_eq!(store.keys().len(), keys);
@@ -129,6 +136,7 @@ async fn a_key_has_the_prefix_the_time_and_an_id() {
     store.on_delete().always(Fault::Drop);
     let check = KeyValueCheck::new(store.clone()).prefix("orders-probe");
     result(check).await;
+
     let keys = store.keys();
     let parts: Vec<_> = keys[0].split('/').collect();
     let [prefix, seconds, id] = parts.as_slice() else {

@@ -17,6 +17,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
     use Cause::{Panic, Reported, Timeout};
     use CheckStatus::{Degraded, Healthy, Unhealthy};
     let none = Fault::None;
+
     for (subscribe, publish, status, cause, word, message) in [
         (none, none, Healthy, Reported, "ok", "the message took 0 ms"),
         (
@@ -153,6 +154,7 @@ async fn each_fault_has_its_own_message_and_leaves_no_subscription() {
         let broker = FaultyPubSub::default();
         broker.on_subscribe().always(subscribe);
         broker.on_publish().always(publish);
+
         let state = result(PubSubCheck::new(broker.clone())).await;
         let case = format!("{subscribe:?} {publish:?}: {state:?}");
         assert_eq!((state.status(), state.cause()), (status, cause), "{case}");
@@ -173,6 +175,7 @@ async fn a_run_that_is_dropped_leaves_nothing() {
     let check = Monitored::start(PubSubCheck::new(broker.clone()));
     sleep(secs(1)).await;
     assert_eq!(broker.subscriptions(), 1, "during a run");
+
     check.stop().await;
     assert_eq!(broker.subscriptions(), 0);
 }
@@ -183,6 +186,7 @@ async fn it_recovers_and_keeps_a_history() {
     let faults = [Fault::None, Fault::Drop, Fault::Corrupt];
     broker.on_publish().script(faults, Fault::None);
     let check = Monitored::start(PubSubCheck::new(broker.clone()));
+
     for (healthy, failures) in [(true, 0), (false, 1), (false, 2), (true, 0)] {
         let state = check.run_now().await;
         assert_eq!(state.is_healthy(), healthy, "{state:?}");
@@ -201,6 +205,7 @@ async fn replicas_share_the_topic() {
         let state = check.run_now().await;
         assert!(state.is_healthy(), "{state:?}");
     }
+
     for check in checks {
         check.stop().await;
     }
@@ -221,6 +226,7 @@ fn constructors_validate_and_default() {
         assert!(refused.contains("`pub-sub`"), "{refused}");
     }
     assert!(problem(check().topic("t".repeat(256))).is_none());
+
     let registration: Registration = check().into();
     let spec = registration.spec();
     assert_eq!(

@@ -38,6 +38,7 @@ impl Party {
         if self.name != "localhost" {
             params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         }
+
         // An hour more, so that the days stay whole during a test.
         let now = SystemTime::now() + Duration::from_secs(3_600);
         let at = |days: i32| match u32::try_from(days) {
@@ -85,6 +86,7 @@ async fn an_authority_that_expires_before_the_server_counts() {
         Party::new("Root"),
     );
     let own = server.signed_by(&sub, 60);
+
     for (sub_days, root_days, words) in [
         (2, 1000, "depends on `CN=Sub`, which is valid for 2 days"),
         (1000, 2, "depends on `CN=Root`, which is valid for 2 days"),
@@ -97,6 +99,7 @@ async fn an_authority_that_expires_before_the_server_counts() {
         let state = run(&server, &[&own, &sub], &trusting(&[&root])).await;
         assert_unhealthy(&state, words);
     }
+
     let (sub, root) = (sub.signed_by(&root, 1000), root.signed_by(&root, 1000));
     let state = run(&server, &[&own, &sub], &trusting(&[&root])).await;
     assert_healthy(&state);
@@ -112,6 +115,7 @@ async fn an_issuer_that_expires_counts_even_if_its_root_is_not_known() {
         Party::new("Root"),
     );
     let (own, sub) = (server.signed_by(&sub, 60), sub.signed_by(&root, 2));
+
     let state = run(&server, &[&own, &sub], &Tls::not_verified()).await;
     assert_unhealthy(&state, "depends on `CN=Sub`, which is valid for 2 days");
 }
@@ -127,6 +131,7 @@ async fn certificates_that_are_not_needed_do_not_count() {
     let own = server.signed_by(&sub, 60);
     let good = sub.signed_by(&root, 1000);
     let trusted = trusting(&[&root.signed_by(&root, 1000), &other.signed_by(&other, 2)]);
+
     // Expired or soon to expire, of the same authority or of an unrelated one.
     for surplus in [
         sub.signed_by(&root, -2),
@@ -152,9 +157,11 @@ async fn the_path_that_is_valid_for_longest_counts() {
     let own = server.signed_by(&new, 60);
     let cross = new.signed_by(&old, 2);
     let (new, old) = (new.signed_by(&new, 1000), old.signed_by(&old, 2));
+
     let state = run(&server, &[&own, &cross], &trusting(&[&old, &new])).await;
     assert_healthy(&state);
     assert_eq!(detail(&state, "days_left"), 60.0);
+
     // A client that knows only the old root soon has no valid path.
     let state = run(&server, &[&own, &cross], &trusting(&[&old])).await;
     assert_unhealthy(&state, "which is valid for 2 days, limit 3");
@@ -169,6 +176,7 @@ async fn a_certificate_that_fails_the_handshake_is_named() {
     );
     let trusted = trusting(&[&root.signed_by(&root, 1000)]);
     let (own, good) = (server.signed_by(&sub, 60), sub.signed_by(&root, 1000));
+
     for (chain, words) in [
         (
             [&own, &sub.signed_by(&root, -2)],
@@ -188,6 +196,7 @@ async fn a_certificate_that_fails_the_handshake_is_named() {
         assert_unhealthy(&state, words);
         assert_eq!(state.message().contains("CN="), words.contains("CN="));
     }
+
     let future = server.between(&sub, 2, 9);
     let state = run(&server, &[&future], &Tls::not_verified()).await;
     assert_eq!(state.status(), CheckStatus::Unhealthy);

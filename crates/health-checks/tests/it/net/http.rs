@@ -27,6 +27,7 @@ fn http(port: u16, path: &str) -> HttpCheck {
 async fn the_response_determines_the_status() {
     let server = nginx::plain(LOCATIONS);
     let at = |path| http(server.port, path);
+
     for (check, status, words) in [
         (at("/ok"), CheckStatus::Healthy, "returned 200"),
         (
@@ -87,6 +88,7 @@ async fn the_response_determines_the_status() {
         assert!(state.message().contains(words), "{state:?}");
         assert_eq!(detail(&state, "tls"), "none");
     }
+
     let state = run_once(at("/ok")).await;
     assert_eq!(detail(&state, "status_code"), 200);
     assert_eq!(detail(&state, "body_bytes"), 21);
@@ -103,9 +105,11 @@ async fn a_server_that_hangs_and_resumes() {
     let check = Registration::from(http(server.port, "/ok"));
     let monitored = Monitored::start(check.timeout(SHORT));
     monitored.run_until("health", CheckState::is_healthy).await;
+
     server.suspend();
     let timed_out = |state: &CheckState| state.cause() == Cause::Timeout;
     monitored.run_until("a timeout", timed_out).await;
+
     server.resume();
     monitored
         .run_until("recovery", CheckState::is_healthy)
@@ -119,8 +123,10 @@ async fn a_server_that_is_killed_and_restarted() {
     let check = Registration::from(http(server.port, "/ok"));
     let monitored = Monitored::start(check.timeout(WAIT_LIMIT));
     assert_healthy(&monitored.run_now().await);
+
     server.kill();
     assert_unhealthy(&monitored.run_now().await, "Connection refused");
+
     server.restart();
     assert_healthy(&monitored.run_now().await);
     monitored.stop().await;
@@ -143,6 +149,7 @@ async fn credentials_are_sent_and_not_shown() {
     use std::io::Write as _;
     let logged = Log::up_to(tracing::Level::DEBUG);
     let _captured = logged.capture();
+
     let port = raw::serve_http(|mut stream, head| {
         let known = head.contains("Authorization: Basic dXNlcjpodW50ZXIy\r\n")
             && head.contains("GET /x?key=hunter2 HTTP/1.1\r\n")
@@ -150,6 +157,7 @@ async fn credentials_are_sent_and_not_shown() {
         let status = if known { "200 OK" } else { "401 Unauthorized" };
         let _ = write!(stream, "HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n");
     });
+
     let with_secrets = |port: u16| -> Registration {
         let url = format!("http://user:hunter2@127.0.0.1:{port}/x?key=hunter2");
         let check = HttpCheck::new(&url);
@@ -198,6 +206,7 @@ async fn an_empty_request_has_a_length_if_its_method_expects_a_body() {
         let _ = write!(stream, "HTTP/1.0 200 OK\r\n\r\nlength {length}");
     });
     let url = format!("http://127.0.0.1:{port}/");
+
     for (method, expected) in [
         ("POST", "length 0"),
         ("PUT", "length 0"),

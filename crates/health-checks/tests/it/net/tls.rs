@@ -42,6 +42,7 @@ async fn a_good_certificate_is_verified() {
         assert_healthy(&state);
         assert_eq!(detail(&state, "tls"), "verified");
     }
+
     let state = run_once(certificate(server.port, &trusting(&authority))).await;
     assert_eq!(detail(&state, "days_left"), 60.0);
     assert!(detail(&state, "not_after").as_str().unwrap().ends_with('Z'));
@@ -66,6 +67,7 @@ async fn days_are_counted() {
 async fn each_invalid_certificate_has_its_own_message() {
     let authority = Authority::new();
     let tls = trusting(&authority);
+
     for (identity, words) in [
         (authority.issue("localhost", -4), "expired"),
         (
@@ -85,6 +87,7 @@ async fn each_invalid_certificate_has_its_own_message() {
             assert!(state.message().contains(words), "{words}: {state:?}");
             assert_eq!(state.status(), CheckStatus::Unhealthy);
         }
+
         // Without verification the check is degraded, and says why.
         let state = run_once(https(server.port, &Tls::not_verified())).await;
         assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
@@ -149,6 +152,7 @@ async fn a_self_signed_certificate_of_openssl_may_be_the_root() {
             .output()
             .unwrap();
         assert!(made.status.success(), "{made:?}");
+
         let mut command = Command::new("openssl");
         command
             .args([
@@ -164,14 +168,17 @@ async fn a_self_signed_certificate_of_openssl_may_be_the_root() {
             .current_dir(directory);
         command
     });
+
     let own = std::fs::read(server.directory().join("certificate.pem")).unwrap();
     let own = Tls::with_roots_pem(own).unwrap();
     for check in both(server.port, &own) {
         assert_healthy(&run_once(check).await);
     }
+
     for check in both(server.port, &trusting(&Authority::new())) {
         assert_unhealthy(&run_once(check).await, "CaUsedAsEndEntity");
     }
+
     let other_name = certificate(server.port, &own).server_name("shop.example");
     let state = run_once(other_name).await;
     assert_unhealthy(&state, "not valid for name \"shop.example\"");
@@ -182,6 +189,7 @@ async fn another_server_name_can_be_set() {
     let authority = Authority::new();
     let server = nginx::secure(&authority.issue("shop.example", 60), OK);
     let check = certificate(server.port, &trusting(&authority));
+
     let state = run_once(check.server_name("shop.example")).await;
     assert_healthy(&state);
     assert!(
@@ -195,6 +203,7 @@ async fn another_server_name_can_be_set() {
 async fn a_given_configuration_is_used() {
     let authority = Authority::new();
     let server = nginx::secure(&authority.issue("localhost", 60), OK);
+
     let mut roots = rustls::RootCertStore::empty();
     let root = rustls::pki_types::CertificateDer::from_pem_slice(authority.root.as_bytes());
     roots.add(root.unwrap()).unwrap();
@@ -204,6 +213,7 @@ async fn a_given_configuration_is_used() {
         .unwrap()
         .with_root_certificates(roots)
         .with_no_client_auth();
+
     for check in both(server.port, &Tls::with_config(Arc::new(config))) {
         let state = run_once(check).await;
         assert_healthy(&state);
@@ -233,10 +243,12 @@ async fn a_server_without_tls_is_unhealthy() {
             assert_unhealthy(&state, words);
         }
     }
+
     let server = nginx::plain(OK);
     for check in both(server.port, &tls) {
         assert_unhealthy(&run_once(check).await, "received corrupt message");
     }
+
     let silent = raw::serve(|stream| raw::hang(&stream));
     assert_times_out(https(silent, &tls), " in time").await;
     assert_times_out(certificate(silent, &tls), "the TLS handshake timed out").await;
@@ -264,9 +276,11 @@ async fn a_renewed_certificate_shows_at_the_next_run() {
     let mut server = nginx::renewed(&old, &new, OK);
     let check: Registration = certificate(server.port, &trusting(&authority)).into();
     let monitored = Monitored::start(check.timeout(WAIT_LIMIT));
+
     let state = monitored.run_now().await;
     assert_unhealthy(&state, "expired 4");
     assert!(detail(&state, "days_left").as_f64().unwrap() <= -4.0);
+
     server.kill();
     server.restart();
     assert_healthy(&monitored.run_now().await);

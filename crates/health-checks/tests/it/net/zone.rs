@@ -43,6 +43,7 @@ impl Zone {
                  dnsmasq-base`"
             )
         }));
+
         let directory = tempfile::tempdir().unwrap();
         for (file, text) in [
             ("resolv.conf", "nameserver 127.0.0.1\n"),
@@ -60,6 +61,7 @@ impl Zone {
                 assert!(bound.success());
             }
         }
+
         until("the zone to be served", || {
             ("dead.x.test", 1).to_socket_addrs().is_ok()
         });
@@ -87,6 +89,7 @@ fn server() -> u16 {
     use std::io::{Read, Write};
     let listener = TcpListener::bind((ALIVE, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
+
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let mut stream = stream;
@@ -120,6 +123,7 @@ async fn dead_first() {
     let port = server();
     let mut full = FullListener::at(Ipv4Addr::new(127, 0, 0, 3), port);
     full.fill();
+
     let alive = format!("{ALIVE}:{port}");
     for name in ["refused.x.test", "dropped.x.test"] {
         assert_ne!(first(name).ip(), ALIVE, "the dead address is first");
@@ -131,6 +135,7 @@ async fn dead_first() {
             assert_eq!(detail(&state, "remote_address"), alive, "{name}");
         }
     }
+
     let state = run_once(tcp("dead.x.test", port)).await;
     assert_unhealthy(&state, "127.0.0.2");
     let state = run_once(http("dead.x.test", port)).await;

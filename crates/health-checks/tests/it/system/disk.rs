@@ -87,13 +87,16 @@ mod mounted {
                 mount(&["-t", "tmpfs", "-o", "size=1m", "none"], point);
                 let disk = Monitored::start(DiskCheck::new(point));
                 assert_eq!(disk.run_now().await.status(), CheckStatus::Healthy);
+
                 fs::write(point.join("most"), vec![1; 900 << 10]).unwrap();
                 let warned = disk.run_now().await;
                 assert_eq!(warned.status(), CheckStatus::Degraded, "{warned:?}");
+
                 fs::write(point.join("rest"), vec![1; 200 << 10]).unwrap_err();
                 let full = disk.run_now().await;
                 assert_eq!(full.status(), CheckStatus::Unhealthy, "{full:?}");
                 assert!(full.message().contains(" 100 % used"), "{full:?}");
+
                 fs::remove_file(point.join("most")).unwrap();
                 fs::remove_file(point.join("rest")).unwrap();
                 assert_eq!(disk.run_now().await.status(), CheckStatus::Healthy);
@@ -112,10 +115,12 @@ mod mounted {
                     &["-t", "tmpfs", "-o", "size=1m,nr_inodes=50", "none"],
                     point,
                 );
+
                 let disk = Monitored::start(DiskCheck::new(point));
                 let empty = disk.run_now().await;
                 assert_eq!(empty.status(), CheckStatus::Healthy, "{empty:?}");
                 assert_eq!(detail(&empty, "total_inodes"), 50);
+
                 let mut number = 0;
                 while fs::File::create(point.join(number.to_string())).is_ok() {
                     number += 1;
@@ -141,6 +146,7 @@ mod mounted {
                 mount(&["-t", "tmpfs", "-o", "size=1m", "none"], &below);
                 mount(&["--bind", below.to_str().unwrap()], &bound);
                 mount(&["-t", "tmpfs", "-o", "size=2m", "none"], &below);
+
                 for (path, bytes) in [(&below, 2 << 20), (&bound, 1 << 20)] {
                     let state = result(DiskCheck::new(path)).await;
                     assert_eq!(detail(&state, "total_bytes"), bytes, "{state:?}");
@@ -176,6 +182,7 @@ mod mounted {
                     refused.message().contains("Read-only file system"),
                     "{refused:?}"
                 );
+
                 let later = Monitored::start(DiskCheck::new(&point));
                 let intended = later.run_now().await;
                 assert_eq!(intended.status(), CheckStatus::Healthy, "{intended:?}");
@@ -204,6 +211,7 @@ mod mounted {
                 let root = DiskCheck::new("/").limits(1e-9, 1e-9);
                 let usual = result(root.clone()).await;
                 assert_eq!(usual.status(), CheckStatus::Healthy, "{usual:?}");
+
                 let required = result(root.require_writable()).await;
                 assert_eq!(required.status(), CheckStatus::Unhealthy, "{required:?}");
                 assert!(
@@ -223,8 +231,10 @@ mod mounted {
                 let directory = tempfile::tempdir().unwrap();
                 shell("chmod a-w $1", &[directory.path()]).unwrap();
                 let disk = DiskCheck::new(directory.path()).limits(1.0, 1.0);
+
                 let usual = result(disk.clone().without_inodes()).await;
                 assert_eq!(usual.status(), CheckStatus::Healthy, "{usual:?}");
+
                 let required = result(disk.require_writable()).await;
                 assert_eq!(required.status(), CheckStatus::Unhealthy, "{required:?}");
                 assert!(
@@ -270,6 +280,7 @@ mod mounted {
                     eprintln!("skipped: no ext4 file system can be mounted here: {problem}");
                     return;
                 }
+
                 let file = point.join("file");
                 fs::write(&file, "contents").unwrap();
                 let checks = [&point, &file].map(|path| Monitored::start(DiskCheck::new(path)));
@@ -277,11 +288,13 @@ mod mounted {
                     let before = disk.run_now().await;
                     assert_eq!(before.status(), CheckStatus::Healthy, "{before:?}");
                 }
+
                 shell(FAIL, &[&point]).unwrap();
                 fs::write(&file, "contents").unwrap_err();
                 let [directory, file] = checks;
                 let refused = directory.run_now().await;
                 assert_eq!(refused.status(), CheckStatus::Unhealthy, "{refused:?}");
+
                 // No file can be created in a file, so the check depends on the flags of the mount.
                 let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
                 if mounts.contains("emergency_ro") {
@@ -291,6 +304,7 @@ mod mounted {
                     let restarted = result(DiskCheck::new(&point)).await;
                     assert_eq!(restarted.status(), CheckStatus::Unhealthy, "{restarted:?}");
                 }
+
                 directory.stop().await;
                 file.stop().await;
                 unmount(&point);
@@ -313,6 +327,7 @@ mod mounted {
         if !mounted.status.success() {
             return Err(String::from_utf8_lossy(&mounted.stderr).into_owned());
         }
+
         std::thread::spawn(move || {
             // The smallest buffer that the kernel accepts.
             let mut request = [0; 8192];
@@ -343,6 +358,7 @@ mod mounted {
                     }
                     _ => (-38, 0),
                 };
+
                 let length = 16 + 4 * u32::try_from(words).unwrap();
                 let mut message = length.to_ne_bytes().to_vec();
                 message.extend(i32::to_ne_bytes(error));
@@ -370,6 +386,7 @@ mod mounted {
                     eprintln!("skipped: no FUSE file system can be mounted here: {problem}");
                     return;
                 }
+
                 let refused = result(DiskCheck::new(directory.path()).require_writable()).await;
                 assert_eq!(refused.status(), CheckStatus::Unhealthy, "{refused:?}");
                 assert!(
@@ -390,6 +407,7 @@ mod mounted {
                 let (point, source) = (directory.path().join("a"), directory.path().join("b"));
                 fs::create_dir(&point).unwrap();
                 fs::create_dir(&source).unwrap();
+
                 let volume = ["-t", "tmpfs", "-o", "size=1m", "none"];
                 // A bind mount has the same device as the disk around it.
                 for arguments in [&volume[..], &["--bind", source.to_str().unwrap()]] {
@@ -401,21 +419,25 @@ mod mounted {
                         let mounted = disk.run_now().await;
                         assert_eq!(mounted.status(), CheckStatus::Healthy, "{mounted:?}");
                     }
+
                     unmount(&point);
                     for disk in &checks {
                         let lost = disk.run_now().await;
                         assert_eq!(lost.status(), CheckStatus::Unhealthy, "{lost:?}");
                         assert!(lost.message().contains("unmounted"), "{lost:?}");
                     }
+
                     mount(&["-t", "tmpfs", "another"], &point);
                     for disk in &checks {
                         let replaced = disk.run_now().await;
                         assert_eq!(replaced.status(), CheckStatus::Unhealthy, "{replaced:?}");
                     }
+
                     unmount(&point);
                     mount(arguments, &point);
                     let back = checks[0].run_now().await;
                     assert_eq!(back.status(), CheckStatus::Healthy, "{back:?}");
+
                     unmount(&point);
                     for disk in checks {
                         disk.stop().await;
@@ -438,6 +460,7 @@ mod mounted {
                     mount(&["-t", "tmpfs", "none"], point);
                 }
                 let disk = Monitored::start(DiskCheck::new(&link));
+
                 for (target, status) in [
                     (&first, CheckStatus::Healthy),
                     (&second, CheckStatus::Unhealthy),
@@ -463,9 +486,11 @@ mod mounted {
                 let point = directory.path();
                 let check = DiskCheck::new(point).require_mount_point();
                 let disk = Monitored::start(check);
+
                 let missing = disk.run_now().await;
                 assert_eq!(missing.status(), CheckStatus::Unhealthy, "{missing:?}");
                 assert!(missing.message().contains("no file system"), "{missing:?}");
+
                 mount(&["-t", "tmpfs", "-o", "size=1m", "none"], point);
                 let mounted = disk.run_now().await;
                 assert_eq!(mounted.status(), CheckStatus::Healthy, "{mounted:?}");

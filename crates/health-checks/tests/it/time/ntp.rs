@@ -44,6 +44,7 @@ async fn the_median_of_the_drifts_counts() {
     use Reply::{AfterStrays, Ahead};
     const HOURS: i64 = 7_200_000;
     const MINUTES: i64 = 300_000;
+
     for (answers, status, drift_ms) in [
         (&[Ahead(0)][..], Healthy, 0.0),
         (&[Ahead(0), Ahead(0), Ahead(0)], Healthy, 0.0),
@@ -106,6 +107,7 @@ async fn an_invalid_answer_does_not_count_and_has_a_reason() {
             assert!(state.message().starts_with("1 of 3 NTP servers"), "{shown}");
             assert!(state.message().contains(reason), "{shown}");
         });
+
         cases.spawn(async move {
             // The other two servers are enough.
             let state = run(&[answers, Reply::Ahead(0), Reply::Ahead(0)]).await;
@@ -118,6 +120,7 @@ async fn an_invalid_answer_does_not_count_and_has_a_reason() {
             assert!(failed[0].as_str().unwrap().contains(reason), "{failed}");
         });
     }
+
     while let Some(case) = cases.join_next().await {
         case.unwrap();
     }
@@ -155,6 +158,7 @@ async fn after_a_kiss_of_death_the_server_is_not_queried() {
         .jitter(Duration::ZERO);
     let monitored = Monitored::start(check);
     monitored.run_now().await;
+
     for (after, requests) in [
         (Duration::from_secs(59 * 60), 1),
         (Duration::from_secs(60), 2),
@@ -185,6 +189,7 @@ fn defaults_can_be_overridden() {
     assert_eq!(spec.name(), "ntp-drift");
     assert_eq!(spec.interval(), Duration::from_secs(5 * 60));
     assert_eq!(spec.timeout(), Duration::from_secs(5));
+
     let too_frequent = registration.interval(Duration::from_millis(1));
     assert_eq!(too_frequent.spec().interval(), Duration::from_secs(15));
 }

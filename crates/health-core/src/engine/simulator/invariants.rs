@@ -25,6 +25,7 @@ impl Schedule {
         if self.now < self.verdicts.valid_until {
             self.check_verdicts();
         }
+
         self.step(|_, _| ());
         for (name, model) in &self.checks {
             let state = self.engine.check(name).expect("it is registered");
@@ -38,6 +39,7 @@ impl Schedule {
     /// Compares the answers of probes and groups with the results of the checks.
     fn check_verdicts(&self) {
         assert_eq!(self.verdicts.lifecycle, self.lifecycle);
+
         for probe in [Probe::Health, Probe::Ready] {
             let verdict = self.verdicts.probe(probe);
             if self.checks.values().any(CheckModel::is_awaited) {
@@ -52,11 +54,13 @@ impl Schedule {
             let expected = aggregate(Aggregation::WorstOf, &checks.collect::<Vec<_>>());
             self.check_verdict(probe.as_str(), verdict, expected);
         }
+
         self.check_liveness();
         let holds_startup = |model: &CheckModel| model.is_for_startup() && model.is_awaited();
         let has_started = self.was_running && !self.checks.values().any(holds_startup);
         let startup = self.verdicts.probe(Probe::Startup);
         assert_eq!(startup.passing, has_started, "startup");
+
         for group in &self.groups {
             let is_member = |model: &CheckModel| match &group.members {
                 Members::Tag(tag) => model.spec.tags.contains(tag),
@@ -66,6 +70,7 @@ impl Schedule {
                 let can_count = model.enabled && model.spec.impact != Impact::Informational;
                 can_count && is_member(model)
             });
+
             let checks: Vec<_> = self.counted(is_member).map(|(_, check)| check).collect();
             let expected = if has_members {
                 aggregate(group.aggregation, &checks)
@@ -121,6 +126,7 @@ fn aggregate(aggregation: Aggregation, checks: &[Expected]) -> Status {
     let mut best_first: Vec<_> = checks.iter().map(status).collect();
     best_first.sort_unstable();
     let nth_best = |n: usize| best_first.get(n - 1).copied().unwrap_or(Status::Unhealthy);
+
     match aggregation {
         _ if checks.is_empty() => Status::Healthy,
         Aggregation::WorstOf => {

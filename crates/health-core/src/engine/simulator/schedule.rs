@@ -125,6 +125,7 @@ impl Schedule {
         }
         self.time_out_runs();
         self.update_lifecycle();
+
         let result = step(&mut self.engine, now);
         let from = self.verdicts.lifecycle;
         let to = self.engine.verdicts().lifecycle;
@@ -132,6 +133,7 @@ impl Schedule {
         self.verdicts = Arc::clone(self.engine.verdicts());
         assert!(self.now < self.verdicts.valid_until, "expired verdicts");
         assert!(self.now < self.engine.next_due(), "the sweeper would spin");
+
         for effect in self.engine.take_effects() {
             match effect {
                 Effect::Wake(wake) => {
@@ -152,6 +154,7 @@ impl Schedule {
                 Effect::Finished { .. } | Effect::Log(_) => {}
             }
         }
+
         result
     }
 
@@ -215,6 +218,7 @@ impl Schedule {
     fn begin(&mut self, index: usize) {
         let key = self.tasks[index].key;
         let begin = self.step(|engine, now| engine.begin(key, now));
+
         let task = &mut self.tasks[index];
         match begin {
             NextStep::Run { deadline, .. } => {
@@ -225,6 +229,7 @@ impl Schedule {
                     check.is_some_and(|check| check.enabled),
                     "{name} runs, but is disabled or unregistered"
                 );
+
                 let timeout = deadline.since(self.now);
                 task.next = match self.random.u32(0..20) {
                     0..16 => self.now.after(up_to(&mut self.random, timeout)),
@@ -249,12 +254,14 @@ impl Schedule {
         let Task { name, key, .. } = self.tasks[index];
         let status = self.status();
         let next = self.step(|engine, now| engine.finish(key, result(status), now));
+
         let task = &mut self.tasks[index];
         let counts = task.run.take().is_some_and(|run| !run.abandoned);
         task.next = match next {
             NextStep::Wait(until) => until,
             _ => self.now,
         };
+
         let check = self.checks.get_mut(name);
         if let Some(check) = check.filter(|check| counts && check.key == key) {
             check.record(status, None, self.now);
@@ -335,6 +342,7 @@ impl Schedule {
         let name = pick(&mut self.random, &NAMES);
         let enabled = self.random.bool();
         let _ = self.step(|engine, now| engine.set_enabled(name, enabled, now));
+
         let check = self.checks.get_mut(name);
         let Some(check) = check.filter(|check| check.enabled != enabled) else {
             return;
@@ -343,6 +351,7 @@ impl Schedule {
         if self.is_started {
             check.expect_result(self.lifecycle != Lifecycle::Starting, self.now);
         }
+
         // An old run that delays the first one has as much time as the first one would have.
         let allowed = check.spec.initial_delay + check.spec.timeout + TIMEOUT_GRACE;
         for task in self.tasks.iter_mut().filter(|task| task.key == check.key) {
@@ -359,6 +368,7 @@ impl Schedule {
         else {
             return;
         };
+
         let is_beat = self.random.u32(0..4) == 0;
         let ending = match self.random.u32(0..10) {
             0 => Some(CheckStatus::Stopping),
@@ -366,6 +376,7 @@ impl Schedule {
             _ => None,
         };
         let status = self.status();
+
         self.step(|engine, now| {
             if is_beat {
                 engine.beat(key, now);
@@ -373,6 +384,7 @@ impl Schedule {
                 engine.report(key, result(status), ending, now);
             }
         });
+
         let Some(check) = self.checks.get_mut(name) else {
             return;
         };
@@ -405,6 +417,7 @@ impl Schedule {
             Group::listed(name, [pick(&mut self.random, &NAMES)])
         };
         let group = group.aggregation(aggregation(&mut self.random));
+
         if self
             .step(|engine, now| engine.add_group(group.clone(), now))
             .is_ok()
@@ -458,6 +471,7 @@ impl Schedule {
         let unit = self.unit;
         let name = pick(random, &NAMES);
         let mut spec = Spec::new(name);
+
         spec.interval = unit * random.u32(1..=20);
         spec.timeout = unit * random.u32(1..=8);
         spec.initial_delay = unit * pick(random, &[0, 0, 1, 5]);
@@ -469,6 +483,7 @@ impl Schedule {
             down: random.u32(1..=3),
             up: random.u32(1..=3),
         };
+
         spec.impact = pick(random, Impact::ALL);
         for probe in [Probe::Live, Probe::Startup] {
             let is_allowed = probe != Probe::Live || spec.impact != Impact::Informational;
@@ -476,6 +491,7 @@ impl Schedule {
                 spec.probes = spec.probes.with(probe);
             }
         }
+
         spec.history = random.usize(1..10);
         spec.enabled = random.u32(0..10) > 0;
         if random.bool() {

@@ -16,10 +16,12 @@ fn a_request_in_flight_finishes_and_its_response_says_close() {
     let mut client = server.client();
     client.request("/hold");
     until("the request", || server.service.requests() == 1);
+
     let release = server.service.release.clone();
     let address = server.address;
     let closing = std::thread::spawn(|| server.close());
     until_closed(address);
+
     release.add_permits(1);
     let reply = client.reply();
     assert_eq!(reply.status, 200);
@@ -33,6 +35,7 @@ fn queued_connections_are_served() {
     // More than may be open at once, and fewer than macOS's listen backlog, which is 128.
     const QUEUED: usize = 100;
     let _files = open_files::reserve(2 * QUEUED);
+
     let limits = Limits {
         connections: 64,
         ..Limits::default()
@@ -41,17 +44,20 @@ fn queued_connections_are_served() {
         .enable_all()
         .build()
         .unwrap();
+
     let server = Server::new(bind(), TestService::new(), limits);
     let address = server.local_addr().tcp().unwrap();
     let handle = {
         let _within = runtime.enter();
         server.serve().unwrap()
     };
+
     // The runtime does not run yet, so that all of these wait in the system's queue.
     let mut clients: Vec<_> = (0..QUEUED).map(|_| Client::connect(address)).collect();
     for client in &mut clients {
         client.request("/");
     }
+
     runtime.block_on(handle.close());
     for client in &mut clients {
         let reply = client.reply();
@@ -72,10 +78,12 @@ fn assert_slow_requests_are_answered(limits: Limits, runtime: &tokio::runtime::R
     });
     let server = Server::new(bind(), slow, limits);
     let address = server.local_addr().tcp().unwrap();
+
     let mut clients: Vec<_> = (0..20).map(|_| Client::connect(address)).collect();
     for client in &mut clients {
         client.request("/");
     }
+
     runtime.block_on(async {
         let (serving, handle) = server.start().unwrap();
         drop(handle);
@@ -126,15 +134,18 @@ fn a_last_request_on_an_idle_connection_is_answered() {
         close_deadline: LONG,
         ..Limits::default()
     });
+
     let mut idle = server.client();
     assert_eq!(idle.get("/").status, 200);
     let mut fresh = server.client();
     until("both connections", || {
         server.handle.shared.counts().accepted == 2
     });
+
     let address = server.address;
     let closing = std::thread::spawn(|| server.close());
     until_closed(address);
+
     for client in [&mut idle, &mut fresh] {
         let reply = client.get("/");
         assert_eq!(reply.status, 200);
@@ -151,12 +162,14 @@ fn silent_connections_do_not_hold_up_closing() {
         close_deadline: LONG,
         ..Limits::default()
     });
+
     let mut idle = server.client();
     assert_eq!(idle.get("/").status, 200);
     let mut silent = server.client();
     until("both connections", || {
         server.handle.shared.counts().accepted == 2
     });
+
     server.close();
     idle.assert_closed();
     silent.assert_closed();
@@ -171,6 +184,7 @@ fn a_request_that_never_ends_is_closed_at_the_close_deadline() {
     let mut client = server.client();
     client.request("/hold");
     until("the request", || server.service.requests() == 1);
+
     let shared = server.handle.shared.clone();
     server.close();
     client.assert_closed();
@@ -199,6 +213,7 @@ fn no_request_is_lost_while_clients_keep_sending() {
         })
         .collect();
     until("some requests", || server.service.requests() > 100);
+
     let service = server.service.clone();
     server.close();
     let answered: u32 = clients

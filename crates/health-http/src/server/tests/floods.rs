@@ -63,6 +63,7 @@ fn assert_probers_are_answered_among(kinds: &[BadClient]) {
         connections: MAX_CONNECTIONS,
         ..no_timeouts()
     });
+
     std::thread::scope(|scope| {
         // Dropping the sender ends the flood, also after a failed assertion.
         let (_stop, stopped) = mpsc::channel::<()>();
@@ -72,6 +73,7 @@ fn assert_probers_are_answered_among(kinds: &[BadClient]) {
                 if stopped.try_recv() == Err(TryRecvError::Disconnected) {
                     break;
                 }
+
                 let mut socket = TcpStream::connect(server.address).unwrap();
                 if kind.begin(&mut socket).is_ok() {
                     held.push_back((*kind, socket));
@@ -80,6 +82,7 @@ fn assert_probers_are_answered_among(kinds: &[BadClient]) {
                     held.pop_front();
                     sleep(Duration::from_millis(2));
                 }
+
                 // Each client proceeds a few times a second.
                 for _ in 0..held.len() / 50 {
                     held.rotate_left(1);
@@ -90,6 +93,7 @@ fn assert_probers_are_answered_among(kinds: &[BadClient]) {
             }
         });
         until("evictions", || server.handle.shared.counts().evicted > 100);
+
         let probers = [(2, 50), (20, 20), (200, 3)].map(|(delay, count)| {
             let server = &server;
             let probe = move || loop {
@@ -107,6 +111,7 @@ fn assert_probers_are_answered_among(kinds: &[BadClient]) {
             let answered = scope.spawn(move || (0..count).filter(|_| probe()).count());
             (delay, count, answered)
         });
+
         for (delay, count, answered) in probers {
             assert_eq!(
                 answered.join().unwrap(),
@@ -115,6 +120,7 @@ fn assert_probers_are_answered_among(kinds: &[BadClient]) {
             );
         }
     });
+
     assert!(server.handle.shared.open_connections() <= MAX_CONNECTIONS);
     server.close();
 }

@@ -7,6 +7,7 @@ use super::harness::start;
 #[test]
 fn malformed_input_is_refused_or_closed() {
     let server = start(Limits::default());
+
     let long = "x".repeat(20 << 10);
     let cases = [
         ("\0\0\0\0\r\n\r\n".to_owned(), Some(400)),
@@ -46,6 +47,7 @@ fn malformed_input_is_refused_or_closed() {
             Some(431),
         ),
     ];
+
     for (input, status) in cases {
         let shown: String = input.chars().take(40).collect();
         let mut client = server.client();
@@ -59,6 +61,7 @@ fn malformed_input_is_refused_or_closed() {
                 "{shown:?} got no response"
             );
         }
+
         client.assert_closed();
         server.assert_serves();
     }
@@ -71,6 +74,7 @@ fn a_body_that_arrives_at_once_is_skipped() {
     let mut client = server.client();
     client.send("GET / HTTP/1.1\r\nhost: a\r\ncontent-length: 5\r\n\r\nhello");
     assert_eq!(client.reply().status, 200);
+
     client.send(
         "POST / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n",
     );
@@ -88,6 +92,7 @@ fn a_body_that_does_not_arrive_is_not_awaited() {
         assert_eq!(client.reply().status, 200);
         client.assert_closed();
     }
+
     let mut client = server.client();
     client.send("POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 4\r\nexpect: 100-continue\r\n\r\n");
     assert_eq!(client.reply().status, 200, "no 100 Continue is sent");
@@ -99,11 +104,13 @@ fn a_panic_of_the_service_ends_only_its_connection() {
     let server = start(Limits::default());
     let mut kept = server.client();
     assert_eq!(kept.get("/").status, 200);
+
     for _ in 0..20 {
         let mut client = server.client();
         client.request("/panic");
         client.assert_closed();
     }
+
     assert_eq!(kept.get("/").status, 200);
     server.assert_serves();
     assert!(server.handle.shared.open_connections() <= 2);

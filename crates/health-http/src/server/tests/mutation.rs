@@ -156,6 +156,7 @@ fn composed(random: &mut Rng) -> String {
     } else {
         "\r\n"
     };
+
     let method = if odd(random) {
         pick(random, &METHODS)
     } else {
@@ -172,6 +173,7 @@ fn composed(random: &mut Rng) -> String {
         "HTTP/1.1"
     };
     let mut text = format!("{method} {target} {version}{end}");
+
     if random.usize(..8) > 0 {
         text += "Host: node";
         text += end;
@@ -188,6 +190,7 @@ fn composed(random: &mut Rng) -> String {
             text.extend(["X-", &number.to_string(), ": ", &value, end]);
         }
     }
+
     text += end;
     text + pick(random, &BODIES)
 }

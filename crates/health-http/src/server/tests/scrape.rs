@@ -25,11 +25,13 @@ impl ScrapedNode {
         let runtime = Runtime::new().unwrap();
         let context = runtime.enter();
         health.start().unwrap();
+
         let mut builder = HealthServer::builder(&health);
         builder.limits = limits;
         let server = builder.bind("127.0.0.1:0").unwrap().serve().unwrap();
         let address = server.local_addr().tcp().unwrap();
         drop(context);
+
         Self {
             runtime,
             health,
@@ -89,8 +91,10 @@ fn evictions_are_counted() {
     let _silent = node.connect();
     let mut idle = node.connect();
     assert_eq!(idle.get("/live").status, 200);
+
     let mut first = node.connect();
     assert_values(&scrape(&mut first), &[("connections_evicted_total", 1.0)]);
+
     let mut last = node.connect();
     let mut series = Series::new();
     let mut scrapes = 0.0;
@@ -135,6 +139,7 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
                 ..no_timeouts()
             },
         };
+
         let health = Health::new();
         let _parts: Vec<_> = (0..400)
             .map(|n| {
@@ -143,6 +148,7 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
             })
             .collect();
         let node = ScrapedNode::start(health, limits);
+
         let mut slow = connect_with_small_buffer(node.address);
         let request = match bound {
             "header" => "",
@@ -161,6 +167,7 @@ fn connections_closed_at_a_limit_are_counted_for_each_limit() {
             ];
             timeouts.iter().sum::<u64>() > 0
         });
+
         let series = scrape(&mut node.connect());
         for other in bounds {
             let name = format!("connections_timed_out_total{{bound=\"{other}\"}}");
@@ -200,10 +207,12 @@ fn with_few_descriptors() {
         // Both ends use descriptors of this process. None is left to accept the last connection.
         held.pop();
     };
+
     until("failures to accept", || {
         take_all();
         node.server.shared.counts().accept_failures >= 2
     });
+
     drop(held);
     // There are no further failures once new clients are served.
     let mut last = node.connect();

@@ -92,6 +92,7 @@ async fn an_open_event_stream_does_not_hold_up_a_graceful_shutdown() {
     health.close_streams();
     assert!(client.read_to_end().await.ends_with("0\r\n\r\n"));
     timeout(WAIT_LIMIT, server).await.unwrap().unwrap();
+
     // 204 tells an `EventSource` not to connect again.
     assert_eq!(
         super::fetch(&app, "/health/events").await,
@@ -113,6 +114,7 @@ async fn event_streams_of_a_health_server_go_on_through_the_shutdown() {
     let mut late = Client::open(address).await;
     late.send("/health/events").await;
     late.read_to("event: beat").await;
+
     let _part = health.register_reporter(ReporterSpec::new("part")).unwrap();
     early.read_to("event: registered").await;
     late.read_to("event: registered").await;
@@ -131,8 +133,10 @@ async fn only_http_1_connections_are_closed_while_the_node_stops() {
         let response = app.clone().oneshot(request).await.unwrap();
         response.headers().get("connection").is_some()
     };
+
     health.start().unwrap();
     assert!(!is_closed("/", Version::HTTP_11).await);
+
     health.begin_shutdown();
     for path in ["/", "/readyz", "/nowhere"] {
         assert!(is_closed(path, Version::HTTP_11).await, "{path}");
@@ -149,6 +153,7 @@ async fn clients_that_keep_connections_alive_lose_no_request_in_a_shutdown() {
         .route("/", get(async || "hello"))
         .with_health(&health);
     let (address, shut_down, server) = serve(app).await;
+
     let answered = Arc::<AtomicUsize>::default();
     let clients: Vec<_> = (0..32)
         .map(|_| {
@@ -169,10 +174,12 @@ async fn clients_that_keep_connections_alive_lose_no_request_in_a_shutdown() {
     while answered.load(Ordering::Relaxed) < 1_000 {
         tokio::task::yield_now().await;
     }
+
     health.begin_shutdown();
     for client in clients {
         assert_eq!(timeout(WAIT_LIMIT, client).await.unwrap().unwrap(), "");
     }
+
     shut_down.send(()).unwrap();
     timeout(WAIT_LIMIT, server).await.unwrap().unwrap();
 }
@@ -181,6 +188,7 @@ async fn clients_that_keep_connections_alive_lose_no_request_in_a_shutdown() {
 async fn upgrades_and_tunnels_work_while_the_node_is_stopping() {
     let health = Health::new();
     health.begin_shutdown();
+
     let upgrade = "GET / HTTP/1.1\r\nconnection: upgrade\r\nupgrade: echo";
     for (request, status, connection) in [
         (upgrade, StatusCode::SWITCHING_PROTOCOLS, "upgrade"),
@@ -197,6 +205,7 @@ async fn upgrades_and_tunnels_work_while_the_node_is_stopping() {
         };
         let app = Router::new().fallback(echo);
         let (address, _stop, _) = serve(app.with_health(&health)).await;
+
         let mut client = Client::open(address).await;
         let request = format!("{request}\r\nhost: node\r\n\r\n");
         client.socket.write_all(request.as_bytes()).await.unwrap();
@@ -205,6 +214,7 @@ async fn upgrades_and_tunnels_work_while_the_node_is_stopping() {
             head.contains(&format!("connection: {connection}\r\n")),
             "{head}"
         );
+
         if status != StatusCode::UPGRADE_REQUIRED {
             client.socket.write_all(b"ping").await.unwrap();
             client.read_to("ping").await;
@@ -223,9 +233,11 @@ async fn chunks_received(content_type: &'static str, chunk: &'static str, pause:
         ([("content-type", content_type)], Body::from_stream(chunks))
     };
     let app = Router::new().route("/", get(respond));
+
     let layered = DrainLayer::new(&health).layer(app.clone());
     let response = layered.oneshot(Request::new(Body::empty())).await.unwrap();
     let app = app.with_health(&health);
+
     let stop_intake = async {
         sleep(Duration::from_millis(5_500)).await;
         health.close_streams();

@@ -83,13 +83,16 @@ async fn status_only_shows_only_the_status_in_every_format() {
             assert!(!reply.text.contains("1 of 1"), "{path}: {}", reply.text);
         }
     }
+
     for path in DETAILS {
         let reply = request(&service, path, &["Bearer x"]).await;
         assert_eq!(reply.status, 404, "{path}");
         assert_shows_no_names(&reply, path);
     }
+
     let reply = request(&service, "/readyz?verbose&exclude=db-main", &[]).await;
     assert_eq!((reply.status, &*reply.text), (503, "readyz check failed\n"));
+
     let ready = request(&service, "/ready", &[]).await.json();
     let expected = json!({"ready": false, "status": "unhealthy", "message": "unhealthy"});
     assert_eq!(ready, expected);
@@ -116,6 +119,7 @@ async fn options_gets_only_the_status_even_where_get_has_details() {
     ];
     let excluding = format_names().map(|name| format!("?format={name}&verbose&exclude=db-main"));
     let queries: Vec<_> = format_queries().chain(excluding).collect();
+
     for service in [service(|service| service), service_with_required_token()] {
         for path in PROBES.iter().chain(&reports) {
             for query in &queries {
@@ -130,6 +134,7 @@ async fn options_gets_only_the_status_even_where_get_has_details() {
                 assert_shows_no_names(&reply, &path);
             }
         }
+
         let others = [
             "/health/ui",
             "/health/extensions/shutdown",
@@ -166,6 +171,7 @@ async fn details_require_a_token_and_probes_do_not() {
     let [old, new] = ["old-secret-of-the-test", "new-secret-of-the-test"]
         .map(|token| Token::new(token).unwrap());
     let service = service(|service| service.require_token(old).require_token(new));
+
     for authorization in [
         &[][..],
         &["Bearer wrong"],
@@ -184,6 +190,7 @@ async fn details_require_a_token_and_probes_do_not() {
                 assert_shows_no_names(&reply, &path);
             }
         }
+
         for path in DETAILS.iter().chain(&[
             "/health",
             "/health/groups/cafe",
@@ -195,12 +202,14 @@ async fn details_require_a_token_and_probes_do_not() {
             assert_eq!(reply.headers[header::WWW_AUTHENTICATE], "Bearer");
             assert_shows_no_names(&reply, path);
         }
+
         // Paths that do not exist are 404 for every client.
         assert_eq!(
             request(&service, "/nowhere", authorization).await.status,
             404
         );
     }
+
     for token in [
         "Bearer old-secret-of-the-test",
         "bearer new-secret-of-the-test",
@@ -212,6 +221,7 @@ async fn details_require_a_token_and_probes_do_not() {
         );
         let ready = request(&service, "/ready", &[token]).await;
         assert!(ready.text.contains("db-main"), "{}", ready.text);
+
         assert_eq!(
             request(&service, "/health/checks", &[token]).await.status,
             200
@@ -220,6 +230,7 @@ async fn details_require_a_token_and_probes_do_not() {
             request(&service, "/health/summary", &[token]).await.status,
             200
         );
+
         let excluding = request(&service, "/livez?verbose&exclude=db-main", &[token]).await;
         assert_eq!(excluding.status, 200);
         assert_eq!(
@@ -241,6 +252,7 @@ async fn a_token_for_the_details_keeps_the_status_public_in_any_order() {
         assert_eq!(reply.status, 503);
         assert_shows_no_names(&reply, "/health");
         assert_eq!(request(&service, "/health/checks", &[]).await.status, 401);
+
         let reply = request(&service, "/health/checks", &["Bearer secret-of-the-test"]).await;
         assert_eq!(
             (reply.status, reply.text.contains("gone-away")),
@@ -271,6 +283,7 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
         "cafe/nonexistent",
         "liveness/nonexistent",
     ];
+
     for (status_only, with_token) in [(false, false), (true, false), (false, true), (true, true)] {
         let token = Token::new("secret-of-the-test").unwrap();
         let service = service(|service| match (status_only, with_token) {
@@ -279,6 +292,7 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
             (false, true) => service.require_token(token),
             (true, true) => service.details_with_token(token),
         });
+
         for (authorization, good) in [
             (&[][..], false),
             (&["Bearer wrong"], false),
@@ -294,9 +308,11 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
                 let path = format!("/actuator/health/{name}");
                 request(&service, &path, authorization).await
             };
+
             let absent = request("nonexistent").await;
             assert_eq!((absent.status, &*absent.text), (404, ""), "{shown}");
             assert!(!absent.headers.contains_key(header::WWW_AUTHENTICATE));
+
             for name in UNKNOWN.iter().chain(&KNOWN) {
                 let reply = request(name).await;
                 let is_known = KNOWN.contains(name);
@@ -312,6 +328,7 @@ async fn hidden_components_of_spring_look_like_missing_ones() {
                 }
                 assert_eq!(reply.status, 503, "{shown} {name}");
             }
+
             for probe in ["liveness", "readiness"] {
                 assert_eq!(request(probe).await.status, 503, "{shown} {probe}");
             }

@@ -26,6 +26,7 @@ pub(super) struct Node {
 
 pub(super) fn node() -> Node {
     let health = Health::builder().node_id("node-1").version("1.4.2").build();
+
     let hostile = "she said \"no\"\u{1f4a5} <b>é</b> \\ \u{2028}end";
     let checks = [
         check_fn("database", |_| async {
@@ -57,6 +58,7 @@ pub(super) fn node() -> Node {
     for check in checks {
         health.register(check.min_interval(LONG)).unwrap();
     }
+
     let mut parts = Vec::new();
     let live = |name| ReporterSpec::new(name).live();
     for (spec, set_state) in [
@@ -76,6 +78,7 @@ pub(super) fn node() -> Node {
             .register_reporter(ReporterSpec::new("worker"))
             .unwrap(),
     );
+
     health
         .register_group(Group::tagged("storage", "storage"))
         .unwrap();
@@ -93,6 +96,7 @@ async fn append_answers(out: &mut String, service: &HealthService, paths: &[Stri
         let kind = reply.headers.get(header::CONTENT_TYPE);
         let kind = kind.map_or("-", |kind| kind.to_str().unwrap());
         writeln!(out, "GET {path}\n{} {kind}", reply.status).unwrap();
+
         if kind.ends_with("json") {
             reply.json();
             let body = timeless(&reply.text);
@@ -143,6 +147,7 @@ pub(super) fn everything(format: &str) -> Vec<String> {
         .iter()
         .map(|path| format!("{path}?format={format}"))
         .collect();
+
     let others: &[&str] = match format {
         "kubernetes" => &[
             "/readyz?verbose",
@@ -195,17 +200,21 @@ async fn every_format_matches_its_golden_file() {
             service,
             _parts,
         } = node();
+
         let mut out = String::from("# starting\n\n");
         append_answers(&mut out, &service, &lifecycle_paths(format)).await;
+
         health.start().unwrap();
         for name in ["database", "cache", "mail", "disk:data", "queue", "lost"] {
             health.run_now(name).await.unwrap();
         }
         out.push_str("# running\n\n");
         append_answers(&mut out, &service, &everything(format)).await;
+
         health_core::integration::begin_shutdown_deferring_logs(&health, LONG).write();
         out.push_str("# stopping\n\n");
         append_answers(&mut out, &service, &lifecycle_paths(format)).await;
+
         health.stop().await;
         compare(&format!("{format}.txt"), &out);
         assert!(!out.contains("secret internals"));

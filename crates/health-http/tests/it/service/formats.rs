@@ -21,6 +21,7 @@ async fn codes_are_the_same_in_every_format() {
         _parts,
     } = node();
     let paths = everything("native");
+
     for started in [false, true] {
         if started {
             health.start().unwrap();
@@ -45,6 +46,7 @@ async fn accept_chooses_and_head_and_headers_agree() {
     } = node();
     health.start().unwrap();
     health.run_now("database").await.unwrap();
+
     for (accept, path, kind) in [
         ("*/*", "/health", "application/json"),
         (
@@ -90,6 +92,7 @@ async fn accept_chooses_and_head_and_headers_agree() {
                 .body(())
                 .unwrap()
         };
+
         let got = send(&service, request("GET")).await;
         let head = send(&service, request("HEAD")).await;
         assert_eq!(got.headers[header::CONTENT_TYPE], kind, "{accept} {path}");
@@ -113,6 +116,7 @@ async fn every_format_follows_every_change() {
         .unwrap();
     health.register_group(Group::tagged("all", "all")).unwrap();
     health.start().unwrap();
+
     for format in format_names() {
         for path in [
             "/health",
@@ -129,12 +133,14 @@ async fn every_format_follows_every_change() {
                 if format != "native" {
                     assert_eq!(get(&service, &path).await.text, up.text);
                 }
+
                 part.set_unhealthy("gone");
                 let down = get(&service, &path).await;
                 assert_eq!((up.status, down.status), (200, 503), "{path}");
                 assert_ne!(up.text, down.text, "{path}");
                 observed.push((up.text, down.text));
             }
+
             if ["components", "actuator", "microprofile", "kubernetes"].contains(&format) {
                 assert_eq!(observed[0], observed[1], "{path}: no time is in it");
             }
@@ -165,6 +171,7 @@ async fn a_probe_stays_small_in_every_format_that_lists_no_checks() {
     }
     health.start().unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
+
     for format in format_names().filter(|name| *name != "kubernetes") {
         for path in ["/ready", "/live", "/startup"] {
             let reply = get(&service, &format!("{path}?format={format}")).await;
@@ -187,8 +194,10 @@ async fn a_failure_shows_while_a_threshold_still_holds_the_status() {
     health.register(db.critical().thresholds(3, 2)).unwrap();
     health.start().unwrap();
     health.run_now("db").await.unwrap();
+
     is_down.store(true, Ordering::Relaxed);
     health.run_now("db").await.unwrap();
+
     for path in [
         "/health",
         "/health?format=components",

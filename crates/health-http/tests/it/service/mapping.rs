@@ -46,6 +46,7 @@ async fn node() -> (Health, Vec<Reporter>) {
     for check in checks {
         health.register(check.min_interval(LONG)).unwrap();
     }
+
     let component = |name: &str| health.register_reporter(ReporterSpec::new(name)).unwrap();
     let silent = component("starting-pending");
     let leaving = component("stopping-reported");
@@ -54,12 +55,14 @@ async fn node() -> (Health, Vec<Reporter>) {
     let beating = health.register_reporter(beating).unwrap();
     beating.set_healthy();
     drop(component("stopped-dropped"));
+
     let dying = component("panicked-panic");
     let death = tokio::spawn(async move {
         let _dying = dying;
         panic!("on purpose");
     });
     assert!(death.await.unwrap_err().is_panic());
+
     health.start().unwrap();
     for name in [
         "healthy-reported",
@@ -81,6 +84,7 @@ async fn checks_are_as_documented() {
     let service = HealthService::builder(&health).details().build();
     let rows = rows("a check or a reporter:");
     assert_eq!(rows.len(), 13);
+
     for row in rows {
         let [
             native,
@@ -95,12 +99,14 @@ async fn checks_are_as_documented() {
         else {
             panic!("{row:?}");
         };
+
         let name = format!("{native}-{cause}");
         let check = health.check_state(&name).unwrap();
         assert_eq!(
             (check.status().as_str(), check.cause().as_str()),
             (&**native, &**cause)
         );
+
         for (format, expected) in [
             ("native", native),
             ("components", components),
@@ -121,6 +127,7 @@ async fn checks_are_as_documented() {
                 "{name} {format}"
             );
         }
+
         let text = get(&service, "/health?format=kubernetes&verbose")
             .await
             .text;
@@ -177,11 +184,13 @@ async fn assert_becomes(service: &HealthService, path: &str, native: &str, cells
     };
     let formats = ["components", "ietf", "actuator", "microprofile"];
     assert_eq!(formats.len(), others.len());
+
     for (format, expected) in formats.iter().zip(others).chain([(&"native", &native)]) {
         let reply = get(service, &format!("{path}?format={format}")).await;
         assert_eq!(reply.status.to_string(), *code, "{path} {format}");
         assert_eq!(reply.json()["status"], *expected, "{path} {format}");
     }
+
     let text = get(service, &format!("{path}?format=kubernetes&verbose")).await;
     assert_eq!(text.status.to_string(), *code, "{path}");
     let last = text.text.lines().last().unwrap();
@@ -192,6 +201,7 @@ async fn assert_becomes(service: &HealthService, path: &str, native: &str, cells
 async fn nodes_are_as_documented() {
     let rows = rows("the node, a group or a probe:");
     assert_eq!(rows.len(), 7);
+
     // The last two are of probes.
     for row in &rows[..5] {
         let (native, cells) = row.split_first().unwrap();
@@ -205,6 +215,7 @@ async fn nodes_are_as_documented() {
             assert_becomes(&service, path, native, &cells).await;
         }
     }
+
     let (health, _part) = node_that_is("healthy");
     health.begin_maintenance("reindexing");
     let cells: Vec<_> = rows[5][1..].iter().map(String::as_str).collect();
@@ -222,6 +233,7 @@ async fn passing_probes_of_an_unhealthy_node_are_as_documented() {
     let rows = rows("the node, a group or a probe:");
     let row = rows.last().unwrap();
     assert_eq!(row[0], "starting or stopping, of a probe that passes");
+
     for (position, status, paths) in [
         (0, "starting", &["/live"][..]),
         (1, "stopping", &["/live", "/startup"]),
@@ -232,6 +244,7 @@ async fn passing_probes_of_an_unhealthy_node_are_as_documented() {
             None => cell,
         });
         let cells: Vec<_> = cells.collect();
+
         let (health, _part) = node_that_is(status);
         let service = HealthService::builder(&health).details().build();
         for path in paths {

@@ -12,6 +12,7 @@ use super::{get, node, send};
 async fn every_alias_gives_the_same_answer() {
     let (health, service) = node();
     health.start().unwrap();
+
     for aliases in [
         "/health/ready /health/readiness /ready /readyz",
         "/health/live /health/liveness /live /livez /healthz",
@@ -36,6 +37,7 @@ async fn uptime_and_timestamp_advance_between_results() {
     let group = health_core::Group::tagged("all", "all");
     health.register_group(group).unwrap();
     health.start().unwrap();
+
     for path in ["/health", "/health/groups/all", "/health/checks"] {
         let before = get(&service, path).await.json();
         tokio::time::advance(Duration::from_secs(60)).await;
@@ -69,10 +71,12 @@ async fn the_native_report_has_every_field_with_its_type() {
     health
         .register(check_fn("later", |_| async { true }).initial_delay(Duration::from_secs(60)))
         .unwrap();
+
     health.start().unwrap();
     health.run_now("db").await.unwrap();
     health.run_now("cache").await.unwrap();
     tokio::time::advance(Duration::from_secs(5)).await;
+
     let reply = get(&service, "/health").await;
     assert_eq!(reply.status, 503);
     assert!(!reply.text.contains("secret internals"));
@@ -105,6 +109,7 @@ async fn the_native_report_has_every_field_with_its_type() {
     let cache = &report["checks"]["cache"];
     assert_eq!(cache["healthy"], true);
     assert_eq!(cache.get("reason"), None, "a healthy check needs no reason");
+
     let later = &report["checks"]["later"];
     assert_eq!(
         (&later["status"], &later["cause"]),
@@ -114,6 +119,7 @@ async fn the_native_report_has_every_field_with_its_type() {
         (&later["timestamp"], &later["latency"]),
         (&Value::Null, &json!(0))
     );
+
     let names: Vec<_> = report["checks"]
         .as_object()
         .unwrap()
@@ -144,6 +150,7 @@ async fn the_list_of_checks_and_one_of_them() {
         (&list["total"], list["timestamp"].is_string()),
         (&json!(2), true)
     );
+
     let one = get(&service, "/health/checks/db").await;
     assert_eq!(one.status, 200);
     for db in [&list["checks"]["db"], &one.json()] {
@@ -161,11 +168,13 @@ async fn the_list_of_checks_and_one_of_them() {
         }
     }
     assert_eq!(one.json()["name"], "db");
+
     let off = get(&service, "/health/checks/off").await;
     assert_eq!(
         (off.status, off.json()["cause"].clone()),
         (503, json!("disabled"))
     );
+
     for unknown in [
         "/health/checks/nonexistent",
         "/health/checks/d%62",
@@ -202,6 +211,7 @@ async fn methods_and_headers() {
             assert_eq!(get.headers[&name], value, "{path} {name}");
         }
     }
+
     for method in [Method::POST, Method::PUT, Method::DELETE, Method::PATCH] {
         let build = |path| {
             Request::builder()
@@ -211,6 +221,7 @@ async fn methods_and_headers() {
                 .body(())
                 .unwrap()
         };
+
         for (path, allowed) in [
             ("/ready", "GET, HEAD, OPTIONS"),
             ("/health/checks", "GET, HEAD"),
@@ -225,6 +236,7 @@ async fn methods_and_headers() {
         }
         assert_eq!(send(&service, build("/nowhere")).await.status, 404);
     }
+
     let hostless = Request::get("/live").body(()).unwrap();
     assert_eq!(send(&service, hostless).await.status, StatusCode::OK);
 }

@@ -66,6 +66,7 @@ fn closing_ends_the_streams_cleanly_and_at_once() {
         for reader in &mut readers {
             reader.read_until("event: beat");
         }
+
         runtime.block_on(server.close());
         for reader in readers {
             assert!(reader.ends_cleanly());
@@ -82,11 +83,13 @@ fn a_reader_that_reads_nothing_does_not_delay_the_others() {
     let queue = health
         .register_reporter(ReporterSpec::new("queue"))
         .unwrap();
+
     let slow = Reader::new(connect_with_small_buffer(address));
     let mut readers: Vec<_> = (0..READERS).map(|_| Reader::open(address)).collect();
     for reader in &mut readers {
         reader.read_until("event: beat");
     }
+
     // Together the messages are more than the kernel buffers for the slow reader.
     for round in 0..200 {
         queue.set_degraded(format!("round {round}. {}", "x".repeat(900)));
@@ -98,6 +101,7 @@ fn a_reader_that_reads_nothing_does_not_delay_the_others() {
             reader.read_until(r#""to":"healthy""#);
         }
     }
+
     drop(slow);
     drop(readers);
     until("all connections to close", || {

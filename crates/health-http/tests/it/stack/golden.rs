@@ -38,6 +38,7 @@ fn native_responses_match_the_golden_files() {
     for check in checks {
         health.register(check.min_interval(LONG)).unwrap();
     }
+
     let ingest = health
         .register_reporter(ReporterSpec::new("ingest").critical().live())
         .unwrap();
@@ -58,6 +59,7 @@ fn native_responses_match_the_golden_files() {
             .iter()
             .all(|name| health.check_state(name).unwrap().runs() == 1)
     });
+
     for (path, file) in [
         ("/health", "native_report.json"),
         ("/health/checks", "native_checks.json"),
@@ -68,6 +70,7 @@ fn native_responses_match_the_golden_files() {
         reply.json();
         compare(file, &laid_out(&timeless(&reply.body)));
     }
+
     runtime.block_on(async {
         handle.close().await;
         health.stop().await;
@@ -81,6 +84,7 @@ pub(crate) fn compare(file: &str, got: &str) {
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(&path, got).unwrap();
     }
+
     let expected = std::fs::read_to_string(&path);
     let expected =
         expected.unwrap_or_else(|error| panic!("{file}: {error}; run with UPDATE_GOLDEN=1"));
@@ -148,6 +152,7 @@ pub(crate) fn laid_out(json: &str) -> String {
                 line(&mut out, depth);
             }
         }
+
         out.push(byte);
         match byte {
             '"' if !escaped => quoted = !quoted,

@@ -73,16 +73,19 @@ fn hostile_negotiation_ends_in_an_answer() {
         let health = Health::new();
         let _context = runtime.enter();
         let (handle, address) = serve_started(&health, placement);
+
         for (query, fields, expected) in heads() {
             let (shown, query) = match query {
                 "HUGE" => (query, format!("?format={}", "i".repeat(5000))),
                 "ENDLESS" => (query, format!("?format={}", "i".repeat(64 << 10))),
                 query => (query, query.to_owned()),
             };
+
             for path in ["/ready", "/health"] {
                 let mut head = format!("GET {path}{query} HTTP/1.1\r\nhost: n\r\n").into_bytes();
                 head.extend_from_slice(&fields);
                 head.extend_from_slice(b"connection: close\r\n\r\n");
+
                 let mut connection = Client::connect(address);
                 connection.try_send(&head);
                 let reply = connection.read_to_end();
@@ -94,8 +97,10 @@ fn hostile_negotiation_ends_in_an_answer() {
                     "{path}{shown} {fields}: {reply}"
                 );
             }
+
             assert_eq!(get(address, "/live").status, 200, "{shown}");
         }
+
         runtime.block_on(handle.close());
     }
 }

@@ -88,6 +88,7 @@ async fn the_lease_role_suffices_and_each_cluster_shows_its_leader() {
         let lease = namespace.leases().get(name).await.unwrap();
         lease.spec.unwrap().holder_identity.unwrap_or_default()
     };
+
     let a = Pod::start("a", namespace.store("shop"), |builder| builder).await;
     a.wait_until_leader().await;
     let b = Pod::start("b", namespace.store("shop"), |builder| builder).await;
@@ -99,6 +100,7 @@ async fn the_lease_role_suffices_and_each_cluster_shows_its_leader() {
     a.health.stop().await;
     b.wait_until_leader().await;
     assert_eq!(holder("health.shop.leader").await, "b");
+
     b.health.stop().await;
     assert_eq!(holder("health.shop.leader").await, "");
     assert_eq!(holder("health.mail.leader").await, "other");
@@ -122,10 +124,12 @@ async fn commands_reach_other_members_and_the_audit_log_verifies() {
     a.wait_until_leader().await;
     let b = start("b").await;
     until_async("both members", || a.cluster.members().len() == 2).await;
+
     let command = |name| extension_command(&a.health, name).unwrap();
     let request = json!({"on": true, "member": "b"});
     command("maintenance").run("ann", request).await.unwrap();
     assert!(!b.health.verdict(Probe::Ready).passing);
+
     command("audit-verify").run("ann", json!({})).await.unwrap();
     let log = command("audit-show").run("ann", json!({})).await.unwrap();
     assert_eq!(log[0]["what"], "leader-change");
@@ -142,12 +146,14 @@ async fn the_leases_of_stopped_and_crashed_pods_are_deleted() {
     };
     let members = ListParams::default().labels("health-cluster/group=member");
     let count = async || namespace.leases().list(&members).await.unwrap().items.len();
+
     let leader = start("leader").await;
     leader.wait_until_leader().await;
     let (stopped, crashed) = (start("stopped").await, start("crashed").await);
     crashed.health.detach("cluster");
     tokio::join!(stopped.health.stop(), crashed.health.stop());
     assert_eq!(count().await, 2);
+
     wait_for("the deletion", async || {
         pass(SECOND * 10).await;
         count().await == 1
@@ -166,6 +172,7 @@ async fn a_leader_that_may_not_delete_is_degraded_and_keeps_leading() {
     let leader = start("leader").await;
     leader.wait_until_leader().await;
     let epoch = leader.cluster.epoch();
+
     // Its successor shows that the first process is gone, even if that wrote no last heartbeat.
     start("restarted").await.health.stop().await;
     let _successor = start("restarted").await;
@@ -192,6 +199,7 @@ async fn a_quiet_member_sends_at_most_one_request_a_second() {
             });
             let client = ClientBuilder::try_from(namespace.config()).unwrap();
             let client = client.with_layer(&count).build();
+
             let store = KubernetesStore::new(client.clone(), cluster);
             let pod = Pod::start(&format!("{cluster}-{number}"), store, |builder| {
                 builder.audit_key([7; 16])
@@ -206,6 +214,7 @@ async fn a_quiet_member_sends_at_most_one_request_a_second() {
             pods.push((pod, requests));
         }
     }
+
     let store = namespace.store("large");
     wait_for("the summary", async || {
         store.get(keys::SUMMARY).await.unwrap().is_some()
@@ -213,6 +222,7 @@ async fn a_quiet_member_sends_at_most_one_request_a_second() {
     .await;
     // The start causes further requests, until every member has read the heartbeats of the others.
     sleep(store.timings().interval * 2).await;
+
     let begin = Instant::now();
     for (_, requests) in &pods {
         requests.store(0, Ordering::Relaxed);

@@ -41,6 +41,7 @@ impl ApiServer {
             _etcd: etcd.into(),
             cluster,
         };
+
         let admin = Client::try_from(server.kubeconfig("default", PASSWORD)).unwrap();
         let ready = || http::Request::get("/readyz").body(Vec::new()).unwrap();
         wait_within(START_LIMIT, "the API server", async || {
@@ -95,10 +96,12 @@ fn start_api_server(etcd_port: u16) -> Server {
         ("key", identity.key),
         ("tokens", format!("{PASSWORD},admin,admin,system:masters")),
     ];
+
     Server::start(move |directory, port| {
         for (name, content) in &files {
             std::fs::write(directory.join(name), content).unwrap();
         }
+
         let mut command = Command::new("kube-apiserver");
         command.current_dir(directory).args([
             &format!("--etcd-servers=http://127.0.0.1:{etcd_port}"),
@@ -142,6 +145,7 @@ impl Namespace {
         for role in roles {
             create(&admin, role).await;
         }
+
         let path = format!("/api/v1/namespaces/{name}/serviceaccounts/node/token");
         let issued = post(&admin, &path, json!({})).await;
         let kubeconfig = server.kubeconfig(name, issued["status"]["token"].as_str().unwrap());
@@ -150,6 +154,7 @@ impl Namespace {
             admin,
             kubeconfig,
         };
+
         // The authorizer learns of Roles asynchronously.
         wait_for("the Roles", async || {
             let path = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews";

@@ -57,15 +57,18 @@ async fn only_a_majority_has_a_leader() {
     let (_node, a) = join("a", &server).await;
     let is_alone = || named(&a, Incident::QUORUM).as_deref() == Some("a") && !a.is_leader();
     until_async("the incident", is_alone).await;
+
     let (_node, b) = join("b", &server).await;
     until_async("a leader", || {
         (a.is_leader() || b.is_leader()) && named(&a, Incident::QUORUM).is_none()
     })
     .await;
+
     b.leave().await;
     until_async("the incident", is_alone).await;
     tokio::time::sleep(LEASE * 2).await;
     assert!(is_alone());
+
     a.leave().await;
     postgres::end(server);
 }
@@ -74,6 +77,7 @@ async fn only_a_majority_has_a_leader() {
 async fn all_members_name_a_diverged_one_until_it_agrees_again() {
     let server = postgres::start().await;
     let members = join_all(&server).await;
+
     let mut height = 0;
     for (digests, expected) in [(["x", "y", "x"], Some("b")), (["x"; 3], None)] {
         until_async(&format!("the incident names {expected:?}"), || {
@@ -87,6 +91,7 @@ async fn all_members_name_a_diverged_one_until_it_agrees_again() {
         })
         .await;
     }
+
     postgres::end(server);
 }
 
@@ -109,6 +114,7 @@ async fn the_cooldown_of_a_recovery_action_outlasts_its_leader() {
             .unwrap();
         memory
     });
+
     let leader = || {
         members
             .iter()
@@ -117,6 +123,7 @@ async fn the_cooldown_of_a_recovery_action_outlasts_its_leader() {
     };
     until_async("the action", || runs.load(Ordering::Relaxed) > 0).await;
     assert!(store(&server).get(keys::COOLDOWNS).await.unwrap().is_some());
+
     if let Some(leader) = leader() {
         leader.leave().await;
     }
@@ -124,5 +131,6 @@ async fn the_cooldown_of_a_recovery_action_outlasts_its_leader() {
     // Longer than the successor waits before it acts.
     tokio::time::sleep(LEASE * 2).await;
     assert_eq!(runs.load(Ordering::Relaxed), 1);
+
     postgres::end(server);
 }

@@ -51,6 +51,7 @@ async fn the_leader_is_stopped() {
         // Longer than the test waits: the leader hands over.
         let mut replicas = Replicas::start(store, "90s");
         let leader = replicas.leader_after(0);
+
         let old = replicas.take(&leader);
         old.process.signal(Signal::TERM);
         until("the phase of its shutdown on another replica", || {
@@ -72,9 +73,11 @@ async fn the_members_see_the_replication_lag_of_each_other() {
         health
     };
     let (a, b) = (node("a"), node("b"));
+
     let monitor = LagMonitor::new(&a).unwrap();
     let standby = monitor.register_follower("standby").unwrap();
     standby.push(Sample::new(100, 100)).unwrap();
+
     let _a = Cluster::join(&a, store.clone()).await.unwrap();
     let b = Cluster::join(&b, store).await.unwrap();
     eventually("the lag of the other member", || {
@@ -89,12 +92,14 @@ async fn the_leader_is_suspended() {
     over_each_store(|store| {
         let mut replicas = Replicas::start(store, LEASE);
         let leader = replicas.leader_after(0);
+
         let old = replicas.take(&leader);
         old.suspend();
         let before = old.work().len();
         let next = replicas.leader_after(leader.epoch);
         // Then the next work of the old leader is due as well.
         replicas.wait_for_work(2);
+
         old.process.resume();
         replicas.0.push(old);
         replicas.leader_after(leader.epoch);
@@ -110,6 +115,7 @@ async fn the_database_is_down() {
     let mut server = postgres::start().await;
     let replicas = Replicas::start(&address("app", server.port), LEASE);
     let leader = replicas.leader_after(0);
+
     server.kill();
     replicas.wait_until_without_leader();
     server.restart();
@@ -122,6 +128,7 @@ async fn the_database_is_down() {
 async fn the_database_fails_over() {
     let mut primary = postgres::start().await;
     let standby = postgres::start_standby(&primary);
+
     // Without synchronous replication the standby may lack the latest epoch.
     let admin = postgres::admin(primary.port).await;
     for sql in [
@@ -130,17 +137,21 @@ async fn the_database_fails_over() {
     ] {
         admin.batch_execute(sql).await.unwrap();
     }
+
     let (first, second) = (primary.port, standby.port);
     let both = format!(
         "postgres://app:{PASSWORD}@127.0.0.1:{first},127.0.0.1:{second}/service?target_session_attrs=read-write"
     );
     let replicas = Replicas::start(&both, LEASE);
     let leader = replicas.leader_after(0);
+
     primary.kill();
     replicas.wait_until_without_leader();
+
     let admin = postgres::admin(standby.port).await;
     admin.batch_execute("SELECT pg_promote()").await.unwrap();
     replicas.leader_after(leader.epoch);
+
     drop((admin, replicas));
     postgres::end(standby);
     // Its fast shutdown frees the shared memory.
@@ -177,9 +188,11 @@ async fn the_replicas_lose_the_database_in_which_they_meet() {
     let mut server = postgres::start().await;
     let replicas = Replicas::start(&address("app", server.port), LEASE);
     replicas.wait_until_acquainted();
+
     server.kill();
     replicas.wait_until_without_leader();
     lose_a_dependency(&replicas.0);
+
     server.restart();
     drop(replicas);
     postgres::end(server);
@@ -190,6 +203,7 @@ async fn the_replicas_lose_the_database_in_which_they_meet() {
 async fn the_clock_is_changed() {
     let directory = TempDir::new().unwrap();
     let store = format!("sqlite:{}", directory.path().join("cluster.db").display());
+
     let library = Command::new("faketime")
         .args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"])
         .output()
@@ -198,6 +212,7 @@ async fn the_clock_is_changed() {
     let clock = directory.path().join("clock");
     let set = |offset: &str| std::fs::write(&clock, offset).unwrap();
     set("+0");
+
     let environment = [
         ("LD_PRELOAD", library.trim().into()),
         ("FAKETIME_TIMESTAMP_FILE", clock.clone()),
@@ -208,11 +223,13 @@ async fn the_clock_is_changed() {
         node.envs(environment.clone());
     });
     let leader = replicas.leader_after(0);
+
     let day = || {
         let report = replicas.0[0].get("/health").1;
         let report: serde_json::Value = serde_json::from_str(&report).unwrap();
         report["timestamp"].as_str().unwrap()[..10].to_owned()
     };
+
     for offset in ["+1d", "-1d"] {
         let before = day();
         set(offset);
@@ -235,6 +252,7 @@ async fn the_replicas_restart_one_after_the_other() {
         node.args(["--restart-after", "1s", "--file-check", &check]);
     });
     replicas.wait_until_acquainted();
+
     disk.close().unwrap();
     let count = |line: &str| {
         let logs = replicas.0.iter().map(|replica| replica.process.log());
@@ -252,6 +270,7 @@ fn lose_a_dependency(replicas: &[Replica]) {
     until("one replica leaves", || {
         are_ready(replicas) == [false, true, true]
     });
+
     for replica in &replicas[1..] {
         std::fs::remove_file(replica.database.path()).unwrap();
     }
@@ -288,6 +307,7 @@ fn slow_proxy(server: u16) -> u16 {
         let _ = from.shutdown(Shutdown::Both);
         let _ = to.shutdown(Shutdown::Both);
     }
+
     raw::serve(move |client| {
         let server = TcpStream::connect((Ipv4Addr::LOCALHOST, server)).unwrap();
         std::thread::scope(|threads| {

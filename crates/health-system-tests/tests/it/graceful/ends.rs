@@ -11,6 +11,7 @@ const NO_DELAY: [&str; 2] = ["--drain-delay", "0"];
 fn sigterm_ends_it_with_0_and_one_log_line() {
     let service = Graceful::start(&NO_DELAY);
     service.wait_until_ready();
+
     service.signal("TERM");
     let end = service.end();
     assert_eq!(end.code, Some(0), "{end:?}");
@@ -96,6 +97,7 @@ fn a_blocked_runtime_ends_at_the_deadline_even_with_blocked_output() {
         .stderr(log)
         .spawn()
         .unwrap();
+
     // The output is blocked from the start.
     until("readiness", || {
         std::os::unix::net::UnixStream::connect(&socket).is_ok_and(|stream| {
@@ -129,15 +131,18 @@ fn blocked_output_does_not_delay_the_shutdown() {
         service.signal("TERM");
         assert_eq!(service.end_unread(), Some(code), "{arguments:?}");
     }
+
     // Readiness fails, and requests are still served.
     let mut service = Graceful::start(&["--drain-delay", "1h", "--deadline", "2h"]);
     service.wait_until_ready();
     service.fill_its_pipes(&[1, 2]);
+
     service.signal("TERM");
     until("readiness to fail", || service.probe("/ready") == 503);
     assert_eq!(service.probe("/live"), 200);
     let stream = std::net::TcpStream::connect(&service.address).unwrap();
     assert_eq!(crate::process::exchange(stream, "/").0, 200);
+
     service.force("INT");
     assert_eq!(service.end_unread(), Some(130));
 }
@@ -156,6 +161,7 @@ fn the_report_is_written_even_with_a_blocked_log() {
         let service = Graceful::start(&[&flags[..], &times].concat());
         service.wait_until_ready();
         service.fill_its_pipes(&[2]);
+
         service.signal("TERM");
         let (code, report) = service.end_without_log();
         assert_eq!(code, Some(124), "{report}");
@@ -169,6 +175,7 @@ fn the_report_is_written_even_with_a_blocked_log() {
             "{report}"
         );
     }
+
     let arguments = [&times[..], &["--panic-after", "1s"]].concat();
     let service = Graceful::start(&arguments);
     service.wait_until_ready();
@@ -187,6 +194,7 @@ fn a_step_that_hangs_or_panics_does_not_stop_the_others() {
     ] {
         let service = Graceful::start(&[&flags[..], &NO_DELAY].concat());
         service.wait_until_ready();
+
         service.signal("TERM");
         let end = service.end();
         assert_eq!(end.code, Some(code), "{end:?}");

@@ -43,6 +43,7 @@ fn a_blocked_stdout_does_not_block_the_node() {
         ("pipe", pipe.into()),
         ("closed", std::io::pipe().unwrap().1.into()),
     ];
+
     for (name, stdout) in full {
         let path = directory.path(name);
         let mut child = Command::new(binary("node"))
@@ -52,6 +53,7 @@ fn a_blocked_stdout_does_not_block_the_node() {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
+
         let stream = connect(&path);
         assert_eq!(exchange(stream, "/live").0, 200, "{name}");
         signal(&child, "TERM");
@@ -70,8 +72,10 @@ fn a_critical_failure_ends_it_only_in_the_mode_enforce() {
         let rest = ["--critical-grace", "0", "--critical-mode", mode];
         Node::start(&[&policy[..], &check, &rest].concat())
     };
+
     let (status, _) = start("enforce").end();
     assert_eq!(status.code(), Some(70));
+
     for mode in ["off", "dry-run"] {
         let node = start(mode);
         // Many more failures than the policy requires.

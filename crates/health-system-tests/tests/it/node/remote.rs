@@ -37,6 +37,7 @@ async fn a_critical_database_that_is_down_exits_with_70() {
             ]),
     );
     node.wait_for("/ready", 200);
+
     postgres::end(database);
     let (status, _) = node.end();
     let report = std::fs::read_to_string(stderr).unwrap();
@@ -53,6 +54,7 @@ async fn a_standby_whose_replay_is_paused_is_stalled() {
         &format!("--check=a={}", admin_address(primary.port)),
         &format!("--check=b={}:replica", admin_address(standby.port)),
     ]);
+
     let wait_for = |stalled: u8, code| {
         for follower in ["a:walreceiver", "b:replica"] {
             node.wait_until("/metrics", |_, body| {
@@ -66,6 +68,7 @@ async fn a_standby_whose_replay_is_paused_is_stalled() {
     };
     let execute = async |port, sql| admin(port).await.batch_execute(sql).await.unwrap();
     wait_for(0, 200);
+
     execute(standby.port, "SELECT pg_wal_replay_pause()").await;
     execute(
         primary.port,
@@ -73,8 +76,10 @@ async fn a_standby_whose_replay_is_paused_is_stalled() {
     )
     .await;
     wait_for(1, 503);
+
     execute(standby.port, "SELECT pg_wal_replay_resume()").await;
     wait_for(0, 200);
+
     postgres::end(standby);
     postgres::end(primary);
 }

@@ -28,6 +28,7 @@ async fn start(name: &'static str, store: MemoryStore, delay_ms: Arc<AtomicU64>)
         .await
         .unwrap();
     let agent = cluster.serve_agent("127.0.0.1:0").await.unwrap();
+
     let handler = move || async move {
         let delay = Duration::from_millis(delay_ms.load(Ordering::Relaxed));
         // Even a sleep of zero waits for the timer. On a busy machine that would make all members slow.
@@ -40,6 +41,7 @@ async fn start(name: &'static str, store: MemoryStore, delay_ms: Arc<AtomicU64>)
         .route("/", get(handler))
         .layer(requests)
         .with_health(&health);
+
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     health.spawn(async move {
@@ -57,6 +59,7 @@ fn served_by_c(front: &str) -> usize {
         stream.write_all(b"GET / HTTP/1.0\r\n\r\n").unwrap();
         stream
     });
+
     let responses = streams.map(|mut stream| {
         let mut response = String::new();
         stream.read_to_string(&mut response).unwrap();
@@ -84,6 +87,7 @@ fn the_share_of_a_slow_member_falls_and_returns() {
     }
     let directory = Directory::new("agent-check");
     let (mut proxy, front) = start_haproxy(&directory, &backend);
+
     for (delay, share) in [(0, 19..=21), (500, 1..=5), (0, 19..=21)] {
         delay_ms.store(delay, Ordering::Relaxed);
         proxy.wait(&format!("`c` serves {share:?} of 60"), || {

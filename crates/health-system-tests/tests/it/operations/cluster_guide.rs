@@ -62,6 +62,7 @@ impl Members {
             .replace("sqlite:cluster.db", store)
             .replace("127.0.0.1:808$n", &nth(&addresses))
             .replace("127.0.0.1:909$n", &nth(&admins));
+
         let shell = shell(&directory, &(script + "wait"))
             .process_group(0)
             .spawn()
@@ -72,6 +73,7 @@ impl Members {
             url: format!("http://{}", admins[0]),
             directory,
         };
+
         until("a leader and three ready members", || {
             members.addresses.iter().all(|address| {
                 let state = cluster_state(address);
@@ -133,6 +135,7 @@ async fn the_commands_work_and_the_recipe_detects_a_cut_log_that_has_continued()
         health config set $URL limits long.json --token-file ann.token
         health audit show $URL --token-file ann.token | grep "SHA-256 $(sha256sum long.json | cut -c-64)""#;
     members.run(long, 0);
+
     members.run(
         "echo not-the-token-of-ann > wrong; health members $URL --token-file wrong",
         1,
@@ -149,6 +152,7 @@ async fn the_commands_work_and_the_recipe_detects_a_cut_log_that_has_continued()
     members.run("health maintenance off $URL --token-file ann.token", 0);
     let output = members.run(recipe, 1);
     assert!(output.contains("the end was cut off"), "{output}");
+
     drop((members, sql));
     postgres::end(server);
 }
@@ -164,6 +168,7 @@ fn haproxy_sends_no_requests_to_a_member_in_maintenance() {
         backend = backend.replace(&format!("shop-{name}:8080 agent-port 7801"), &server);
     }
     let (mut proxy, front) = start_haproxy(&members.directory, &backend);
+
     for (state, expected) in [
         ("on", &["node-1", "node-3"][..]),
         ("off", &["node-1", "node-2", "node-3"]),
@@ -197,12 +202,14 @@ async fn the_ledger_books_a_payment_once_and_outlasts_a_dead_leader() {
     let connect = || postgres::client(server.port);
     let (a, b, c) = (connect().await, connect().await, connect().await);
     a.batch_execute(block("CREATE TABLE ledger")).await.unwrap();
+
     // Epochs start at the Unix time in milliseconds.
     let epoch = 1_800_000_000_000;
     for (leader, epoch) in [(&a, epoch), (&b, epoch + 1)] {
         assert_eq!(fence(leader, epoch).await, 1);
         leader.batch_execute("COMMIT").await.unwrap();
     }
+
     assert_eq!(book(&a, epoch, "rent").await.unwrap(), 0, "a late request");
     assert_eq!(book(&b, epoch + 1, "rent").await.unwrap(), 1);
     let retry = book(&b, epoch + 1, "rent").await.unwrap_err();
@@ -215,6 +222,7 @@ async fn the_ledger_books_a_payment_once_and_outlasts_a_dead_leader() {
     assert_eq!(book(&c, epoch + 2, "tax").await.unwrap(), 1);
     c.batch_execute("COMMIT").await.unwrap();
     assert_eq!(fence(&a, epoch).await, 0, "a former leader");
+
     drop((a, b, c));
     postgres::end(server);
 }

@@ -80,18 +80,21 @@ fn every_alert_has_its_series_and_labels() {
     // Only a polled source has `health_lag_source_up`.
     let source = format!("--check=queue=redis://{}", free_address());
     let node = Node::start(&[&checks[..], &[&source, "--apply-time=1s", "--job-time=1s"]].concat());
+
     let store = format!("sqlite:{}", directory.path("cluster.db").display());
     let replicas = Replicas::start(&store, "5s");
     // A check that fails on several members is an incident.
     for replica in &replicas.0 {
         std::fs::remove_file(replica.database.path()).unwrap();
     }
+
     // Only the leader counts the attempts of a job.
     let ports = replicas.0.iter().map(|replica| replica.process.port);
     let members: Vec<_> = ports.map(|port| format!("127.0.0.1:{port}")).collect();
     let mut targets = vec![host(&node)];
     targets.extend(members.iter().map(String::as_str));
     let mut prometheus = Prometheus::with_prober(&targets, &free_address(), &directory);
+
     let mut selected = 0;
     // These members have none of the faults, so the filter is only compared with their names.
     let faults = [Incident::DIGEST, Incident::QUORUM, Incident::SPLIT_BRAIN].join("|");
@@ -105,6 +108,7 @@ fn every_alert_has_its_series_and_labels() {
                 selected += 1;
             }
         }
+
         // The alert has the labels of the first selector.
         if let Some(first) = selectors.first()
             && let Some((before, _)) = expression.split_once(first)
@@ -137,6 +141,7 @@ fn selectors_are_found() {
     ] {
         assert_eq!(selectors(expression), expected);
     }
+
     assert_eq!(
         alternatives(r#"a{b=~"c|d", e="f"}"#),
         [r#"a{b="c", e="f"}"#, r#"a{b="d", e="f"}"#]
@@ -156,6 +161,7 @@ fn an_alert_fires_and_resolves() {
         &db,
     ]);
     node.wait_for("/ready", 200);
+
     let mut prometheus = Prometheus::of(&node, &directory);
     prometheus.wait("the check's figures", |server| {
         server
@@ -194,6 +200,7 @@ async fn full_memory_raises_the_critical_alert_on_a_ready_node() {
     health.start().unwrap();
     let server = HealthServer::builder(&health).bind("127.0.0.1:0").unwrap();
     let server = server.serve().unwrap();
+
     let directory = Directory::new("memory-alert");
     let mut prometheus = Prometheus::at(&server.local_addr().to_string(), &directory);
     let critical = "HealthCriticalCheckFailing";
@@ -208,6 +215,7 @@ fn the_alert_of_a_stopped_replica_fires_and_resolves() {
     let directory = Directory::new("lag-alerts");
     let stopped = Node::start(&["--without-own-checks", "--apply-time", "1h"]);
     let mut prometheus = Prometheus::of(&stopped, &directory);
+
     let alerts = [
         "HealthLagBreachPredicted",
         "HealthReplicationBroken",
@@ -217,6 +225,7 @@ fn the_alert_of_a_stopped_replica_fires_and_resolves() {
     for alert in alerts {
         prometheus.wait(alert, |server| server.fires(alert, None) == Some(true));
     }
+
     let address = stopped.address.clone();
     drop(stopped);
     let listen = address.strip_prefix("http://").unwrap();

@@ -37,6 +37,7 @@ fn the_manifests_follow_the_published_schemas() {
         let (good, output) = run(&validator, &["--strict", "-k", version, &path], "");
         assert!(good, "{version}: {output}");
     }
+
     // The validator detects an error.
     let wrong = File::read("kubernetes.yaml").with("failureThreshold", "failureLimit");
     let directory = Directory::new("kubernetes");
@@ -57,6 +58,7 @@ fn the_manifests_match_the_defaults_of_the_program() {
         let value = arguments.find_map(|argument| argument.as_str()?.strip_prefix(name));
         value.unwrap_or_else(|| panic!("there is no {name}"))
     };
+
     let port = &container["ports"][0];
     let address = format!("[::]:{}", port["containerPort"]);
     assert_eq!(flag("--listen="), address);
@@ -66,6 +68,7 @@ fn the_manifests_match_the_defaults_of_the_program() {
 
     let grace = seconds(&pod["terminationGracePeriodSeconds"]);
     assert_eq!(grace, deadline + Duration::from_secs(5));
+
     let threshold = |probe: &Value| {
         seconds(&probe["periodSeconds"])
             * u32::try_from(probe["failureThreshold"].as_u64().unwrap()).unwrap()
@@ -74,6 +77,7 @@ fn the_manifests_match_the_defaults_of_the_program() {
     // Readiness must fail well before liveness restarts the node.
     assert!(threshold(&container["livenessProbe"]) >= STALL);
     assert!(threshold(&container["livenessProbe"]) > threshold(&container["readinessProbe"]));
+
     for probe in ["startupProbe", "readinessProbe", "livenessProbe"] {
         let probe = &container[probe];
         assert_eq!(probe["httpGet"]["port"], port["name"]);
@@ -102,6 +106,7 @@ fn the_pod_listens_on_ipv4_and_ipv6() {
         .collect();
     let any_port: Vec<_> = any_port.iter().map(String::as_str).collect();
     let node = Node::start_as(&any_port);
+
     let (_, port) = node.address.rsplit_once(':').unwrap();
     let mut hosts = vec!["127.0.0.1"];
     if TcpListener::bind("[::1]:0").is_ok() {
@@ -117,6 +122,7 @@ fn the_pod_listens_on_ipv4_and_ipv6() {
 fn the_paths_of_the_probes_exist() {
     let node = Node::start(&[]);
     node.wait_for("/ready", 200);
+
     let pod = &manifest("Deployment")["spec"]["template"];
     let container = &pod["spec"]["containers"][0];
     for probe in ["startupProbe", "readinessProbe", "livenessProbe"] {
@@ -138,6 +144,7 @@ fn the_disk_check_passes_with_a_read_only_root() {
     let container = &manifest("Deployment")["spec"]["template"]["spec"]["containers"][0];
     assert_eq!(container["securityContext"]["readOnlyRootFilesystem"], true);
     let volume = container["volumeMounts"][0]["mountPath"].as_str().unwrap();
+
     let mut command = Command::new("unshare");
     command
         .args(["--map-root-user", "--mount", "sh", "-c", AS_IN_THE_POD])
@@ -158,6 +165,7 @@ fn the_disk_check_passes_with_a_read_only_root() {
 fn prometheus_finds_the_pods_of_the_manifest() {
     let node = Node::start(&[]);
     node.wait_for("/ready", 200);
+
     let pod = &manifest("Deployment")["spec"]["template"];
     let target = |name: &str, port: &Value, phase: &str, address: &str| {
         let mut labels = json!({
@@ -173,6 +181,7 @@ fn prometheus_finds_the_pods_of_the_manifest() {
         }
         json!({ "targets": [address], "labels": labels })
     };
+
     let port = &pod["spec"]["containers"][0]["ports"][0]["name"];
     let unused = free_address();
     let mut without = target("not-asked-for", port, "Running", &unused);
@@ -183,12 +192,14 @@ fn prometheus_finds_the_pods_of_the_manifest() {
         target("ended", port, "Succeeded", &unused),
         without,
     ]);
+
     let directory = Directory::new("pods");
     let found = directory.path("pods.json");
     std::fs::write(&found, targets.to_string()).unwrap();
     let files = format!("file_sd_configs:\n      - files: [{:?}]", found.display());
     let config = File::read("prometheus.kubernetes.yml")
         .with("kubernetes_sd_configs:\n      - role: pod", &files);
+
     let mut prometheus = Prometheus::start(config, 1, &directory);
     prometheus.wait("the node's figures, and nothing else", |server| {
         let info = r#"health_node_info{namespace="shop", pod="node-1"}"#;

@@ -73,6 +73,7 @@ fn nginx_stops_using_a_node_after_two_failures() {
     nginx.wait("an answer", || {
         get(&format!("http://{front}/health")).0 == 200
     });
+
     for _ in 0..10 {
         assert_eq!(answering(&front), only(&["b"]));
     }
@@ -88,9 +89,11 @@ fn nginx_does_not_repeat_requests_that_are_not_idempotent() {
     let (mut nginx, front) = start(&pair.directory, nodes, "max_fails=0");
     let url = format!("http://{front}/health");
     nginx.wait("an answer", || get(&url).0 == 200);
+
     let _ = service.take();
     assert_eq!(answering(&front), only(&["b"]));
     assert!(service.take() > 1);
+
     let code = [
         "-sS",
         "-o",

@@ -50,6 +50,7 @@ fn the_alerts_of_the_guide_fire_for_low_scores() {
     let guide = include_str!("../../../../../docs/metrics.md");
     let (_, rest) = guide.split_once("```yaml\n").unwrap();
     let (rules, _) = rest.split_once("```").unwrap();
+
     let directory = Directory::new("scores");
     std::fs::write(directory.path("scores.yml"), rules).unwrap();
     let tests = directory.path("scores.test.yml");
@@ -74,6 +75,7 @@ fn promtool_finds_no_fault_with_a_scrape() {
         "--file-check",
         &missing,
     ]);
+
     node.wait_until("/metrics", |_, text| {
         text.contains(
             "health_check_status{check=\"gone\",impact=\"non_critical\",status=\"unhealthy\"} 1",
@@ -91,6 +93,7 @@ fn promtool_finds_no_fault_with_a_scrape() {
     ] {
         assert!(scrape.contains(part), "{part} is missing in {scrape}");
     }
+
     let (good, output) = run("promtool", &["check", "metrics"], &scrape);
     assert!(good && output.trim().is_empty(), "{output}");
 }

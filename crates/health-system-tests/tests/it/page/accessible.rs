@@ -21,6 +21,7 @@ fn the_page_is_accessible() {
     let flags = checks.iter().flat_map(|check| ["--file-check", check]);
     let flags: Vec<_> = flags.chain(["--without-own-checks"]).collect();
     let node = Node::start(&flags);
+
     browse(async |browser| {
         browser.open_page(&node.address).await;
         for dark in [false, true] {
@@ -35,13 +36,16 @@ fn the_page_is_accessible() {
                 .await;
             assert_accessible(browser, &format!("failing, dark: {dark}")).await;
         }
+
         directory.write("bad");
         browser.until("document.title.includes('degraded')").await;
         browser.emulate_phone().await;
         assert_accessible(browser, "degraded, on a phone").await;
+
         directory.write("soft");
         browser.until("document.title.includes(': healthy')").await;
         assert_accessible(browser, "healthy").await;
+
         node.signal("KILL");
         browser
             .until("!document.getElementById('lost').hidden")
@@ -54,6 +58,7 @@ fn the_page_is_accessible() {
 fn the_login_form_is_accessible() {
     let token = Token::new("Zm9vYmFy0123456789").unwrap();
     let served = Served::new(|service| service.require_token(token));
+
     browse(async |browser| {
         for dark in [false, true] {
             if dark {
@@ -64,6 +69,7 @@ fn the_login_form_is_accessible() {
                 .until("!document.getElementById('login').hidden")
                 .await;
             assert_accessible(browser, &format!("login, dark: {dark}")).await;
+
             browser.type_text("not-the-token-at-all\n").await;
             browser
                 .until("document.getElementById('login-error').textContent")
@@ -86,10 +92,12 @@ fn many_checks_are_accessible() {
         "--interval",
         "1h",
     ]);
+
     browse(async |browser| {
         browser.open_page(&node.address).await;
         browser.until("checks.size > 100").await;
         assert_accessible(browser, "collapsed").await;
+
         browser.type_text("/").await;
         browser.type_text("noop-7").await;
         browser

@@ -34,9 +34,11 @@ fn a_killed_node_is_lost_until_it_is_restarted() {
     browse(async |browser| {
         browser.open_page(&address).await;
         browser.eval("window.untouched = true").await;
+
         node.signal("KILL");
         node.end();
         assert_lost(browser).await;
+
         // The age of the data grows, but the uptime does not.
         let (facts, age) = (
             browser.text("#facts").await,
@@ -83,6 +85,7 @@ fn a_hanging_node_is_lost() {
         let watch = "(new MutationObserver(() => { window.lost_at ??= performance.now(); }) \
                      .observe(document.getElementById('lost'), { attributes: true }), true)";
         browser.eval(watch).await;
+
         node.signal("STOP");
         assert_lost(browser).await;
         // The timeout is 12 s, although the stream is still open. The margin is for a busy machine.
@@ -92,6 +95,7 @@ fn a_hanging_node_is_lost() {
         let silence = Duration::from_secs_f64(silence.as_f64().unwrap() / 1000.0);
         assert!(silence > Duration::from_secs(11), "{silence:?}");
         assert!(silence < Duration::from_secs(25), "{silence:?}");
+
         node.signal("CONT");
         browser.until(LIVE).await;
         assert_eq!(browser.eval(LOST).await, false);
@@ -103,12 +107,14 @@ fn events_without_state_are_not_enough() {
     let node = Node::start(&["--without-own-checks"]);
     browse(async |browser| {
         browser.open_page(&node.address).await;
+
         // The event stream goes on, but requests for the state fail.
         let cut = "(() => { window.originalFetch = window.fetch; window.fetch = (url, options) => \
                    url.includes('state') ? Promise.reject(new Error('cut')) : originalFetch(url, options); \
                    return true; })()";
         browser.eval(cut).await;
         assert_lost(browser).await;
+
         browser
             .eval("(window.fetch = window.originalFetch) && true")
             .await;
@@ -124,6 +130,7 @@ fn a_connection_closed_for_its_age_is_not_lost() {
         let age = tokio::time::sleep(Duration::from_secs(1));
         response.map(|body| Body::from_stream(body.into_data_stream().take_until(age)))
     };
+
     browse(async |browser| {
         let app = Router::new()
             .with_health(HealthService::builder(&served.health).details())
@@ -133,6 +140,7 @@ fn a_connection_closed_for_its_age_is_not_lost() {
         served
             .health
             .spawn(async { axum::serve(listener, app).await.unwrap() });
+
         browser.open_page(&address).await;
         let watch = "(() => { window.streams = 0; window.losses = 0; const originalFetch = window.fetch; \
                      window.fetch = (url, options) => { streams += url.includes('events'); \
@@ -140,6 +148,7 @@ fn a_connection_closed_for_its_age_is_not_lost() {
                      new MutationObserver(() => { losses += !lost.hidden; }) \
                      .observe(lost, { attributes: true }); return true; })()";
         browser.eval(watch).await;
+
         browser.until("window.streams >= 2").await;
         browser.until(LIVE).await;
         assert_eq!(browser.eval("window.losses").await, 0);
@@ -155,6 +164,7 @@ fn the_page_is_live_without_the_event_stream() {
         .register_reporter(health_core::ReporterSpec::new("a"))
         .unwrap();
     component.set_healthy();
+
     browse(async |browser| {
         let block_events = "(() => { const originalFetch = window.fetch; window.fetch = (url, options) => url.includes('events') \
                        ? new Promise((_, reject) => options.signal.addEventListener('abort', () => reject(new Error('cut')))) \
@@ -165,14 +175,17 @@ fn the_page_is_live_without_the_event_stream() {
                 serde_json::json!({ "source": block_events }),
             )
             .await;
+
         browser.open_page(&served.address).await;
         browser
             .until("document.title === '✓ served: healthy'")
             .await;
+
         component.set_unhealthy("gone");
         browser
             .until("document.title === '! served: degraded'")
             .await;
+
         // If these requests fail as well, the connection is lost.
         browser
             .eval("(window.fetch = (url, options) => new Promise((_, reject) => options.signal.addEventListener('abort', \
@@ -194,6 +207,7 @@ fn the_page_starts_afresh_when_another_process_responds() {
         disk.freeze();
         served
     });
+
     browse(async |browser| {
         let services = nodes
             .each_ref()
@@ -206,6 +220,7 @@ fn the_page_starts_afresh_when_another_process_responds() {
         nodes[0]
             .health
             .spawn(async { axum::serve(listener, app).await.unwrap() });
+
         browser.open_page(&address).await;
         for (service, message) in services.into_iter().zip(["first", "second"]) {
             balancer.send_replace(service);

@@ -16,6 +16,7 @@ fn nothing_is_shown_without_a_token() {
         .register_reporter(ReporterSpec::new("queue"))
         .unwrap();
     queue.set_degraded("12 jobs behind");
+
     browse(async |browser| {
         let login = "!document.getElementById('login').hidden";
         browser.go_to(&served.address).await;
@@ -56,6 +57,7 @@ fn nothing_is_shown_without_a_token() {
         // The token is stored for this tab only, and is not part of the URL.
         assert_eq!(browser.eval("localStorage.length").await, 0);
         assert_eq!(browser.eval("location.href.includes('Zm9v')").await, false);
+
         queue.set_healthy();
         browser
             .until("document.title === '✓ served: healthy'")
@@ -73,17 +75,20 @@ fn a_revoked_token_clears_the_page() {
         .register_reporter(ReporterSpec::new("queue"))
         .unwrap();
     queue.set_degraded("12 jobs behind");
+
     browse(async |browser| {
         browser.go_to(&served.address).await;
         let login = "!document.getElementById('login').hidden";
         browser.until(login).await;
         let focus = "document.activeElement.id === 'token'";
         assert_eq!(browser.eval(focus).await, true);
+
         browser.type_text("Zm9vYmFy0123456789").await;
         browser.press(Key::Enter).await;
         browser
             .until("document.title === '! served: degraded'")
             .await;
+
         browser
             .eval("(window.originalFetch = window.fetch, window.fetch = async () => new Response('', { status: 401 })) && true")
             .await;
@@ -95,6 +100,7 @@ fn a_revoked_token_clears_the_page() {
         for removed in ["served", "degraded", "jobs", "live", "lost"] {
             assert!(!page.contains(removed), "{removed}: {page}");
         }
+
         browser
             .eval("(window.fetch = window.originalFetch) && true")
             .await;

@@ -17,6 +17,7 @@ fn a_long_message_is_cut_until_its_row_is_opened() {
         .register_reporter(ReporterSpec::new(name))
         .unwrap();
     component.set_unhealthy("w".repeat(512));
+
     browse(async |browser| {
         for phone in [false, true] {
             if phone {
@@ -29,6 +30,7 @@ fn a_long_message_is_cut_until_its_row_is_opened() {
             let lines = "(() => { const it = document.querySelector('.message'); \
                          return Math.round(it.clientHeight / parseFloat(getComputedStyle(it).lineHeight)); })()";
             assert_eq!(browser.eval(lines).await, 2, "on a phone: {phone}");
+
             browser.click(".check summary").await;
             browser.until(&format!("{lines} > 4")).await;
             let details = format!(
@@ -53,6 +55,7 @@ fn a_time_with_a_date_does_not_overlap_the_name() {
         .register_reporter(ReporterSpec::new("a"))
         .unwrap();
     component.set_unhealthy("gone");
+
     browse(async |browser| {
         browser.open_page(&served.address).await;
         // All data seems to be from yesterday.
@@ -62,6 +65,7 @@ fn a_time_with_a_date_does_not_overlap_the_name() {
                      const state = await response.json(); state.now += 86_400_000; \
                      return new Response(JSON.stringify(state)); }; return true; })()";
         browser.eval(later).await;
+
         component.set_healthy();
         let dated = "document.querySelector('#timeline time')?.textContent.length > 10";
         browser.until(dated).await;
@@ -81,11 +85,13 @@ fn texts_do_not_overlap_after_a_lost_connection() {
         .register_reporter(ReporterSpec::new("a"))
         .unwrap();
     component.set_unhealthy("gone");
+
     browse(async |browser| {
         browser.open_page(&served.address).await;
         browser
             .until("document.querySelector('.check .status-age').textContent.startsWith('for ')")
             .await;
+
         browser
             .eval("(window.fetch = () => Promise.reject(new Error('cut'))) && true")
             .await;
@@ -113,6 +119,7 @@ fn a_node_without_checks_has_no_search() {
             false
         );
         assert_eq!(browser.text("#node-message").await, "no checks");
+
         let _component = served
             .health
             .register_reporter(ReporterSpec::new("a"))

@@ -31,6 +31,7 @@ fn the_page_is_readable_with_forced_colours() {
     let directory = Directory::new("page-forced");
     let check = directory.check("db", "");
     let node = Node::start(&["--file-check", &check, "--without-own-checks"]);
+
     browse(async |browser| {
         browser.open_page(&node.address).await;
         browser
@@ -38,10 +39,12 @@ fn the_page_is_readable_with_forced_colours() {
                 "document.querySelector('.results path[data-state=unhealthy]')?.getAttribute('d')",
             )
             .await;
+
         browser
             .click("#status-filters [data-state=unhealthy]")
             .await;
         set_media(browser, "", "forced-colors", "active").await;
+
         for (what, holds) in [
             (
                 "colours are forced",

@@ -61,6 +61,7 @@ fn rows_and_charts() {
         .health
         .register(check.interval(LONG).timeout(LONG))
         .unwrap();
+
     browse(async |browser| {
         served.health.attach("lag", lag()).unwrap();
         browser.open_page(&served.address).await;
@@ -70,6 +71,7 @@ fn rows_and_charts() {
         browser
             .until("document.querySelector('#sections .state').textContent === '! degraded'")
             .await;
+
         let shown = browser.text("#sections").await;
         for part in [
             "Replication",
@@ -83,6 +85,7 @@ fn rows_and_charts() {
         ] {
             assert!(shown.contains(part), "{part}: {shown}");
         }
+
         assert_eq!(
             browser
                 .eval("document.querySelectorAll('.chart .interval').length")
@@ -96,6 +99,7 @@ fn rows_and_charts() {
             label,
             "recent: now 12 s, 30 s past, in 20 s 16 s, at most 20 s, warning 5 s, critical 30 s"
         );
+
         let violations = browser.violations().await;
         assert!(violations.is_empty(), "{}", violations.join("\n"));
         for phone in [false, true] {
@@ -106,6 +110,7 @@ fn rows_and_charts() {
             let violations = browser.violations().await;
             assert!(violations.is_empty(), "{}", violations.join("\n"));
         }
+
         served.health.detach("lag");
         browser
             .until("document.querySelectorAll('#sections section').length === 0")
@@ -140,6 +145,7 @@ fn tables_have_no_empty_columns_and_readable_times() {
             Section::new("Actions", [action]),
         ]);
         served.health.attach("tables", tables).unwrap();
+
         let zone = json!({ "timezoneId": "UTC" });
         browser.emulate("Emulation.setTimezoneOverride", zone).await;
         browser.open_page(&served.address).await;
@@ -152,6 +158,7 @@ fn tables_have_no_empty_columns_and_readable_times() {
                 "Actions|name|when|message|flush|3 h ago|unfinished since 2020-06-15 12:00:00 UTC",
             ])
         );
+
         browser.set_width(400).await;
         browser.until("window.innerWidth === 400").await;
         let fits = "[...document.querySelectorAll('#sections time')]\
@@ -174,12 +181,14 @@ fn nothing_in_the_lag_table_is_cut_off() {
             &format!("--check=orders-postgres-primary={writer}"),
             &format!("--check=orders-postgres-standby-2={reader}:replica"),
         ]);
+
         browser.open_page(&node.address).await;
         let primary_row = "[...document.querySelectorAll('#sections tbody tr')]\
                            .find((it) => it.innerText.includes('walreceiver'))?.innerText";
         browser
             .until(&format!("{primary_row}?.includes('caught up')"))
             .await;
+
         let execute = async |port, sql| admin(port).await.batch_execute(sql).await.unwrap();
         execute(standby.port, "SELECT pg_wal_replay_pause()").await;
         execute(
@@ -190,6 +199,7 @@ fn nothing_in_the_lag_table_is_cut_off() {
         browser
             .until(&format!("{primary_row}?.includes('does not apply it')"))
             .await;
+
         let clipped = "[...document.querySelectorAll('.card, .card th, .card td')]\
                        .filter((it) => it.scrollWidth > it.clientWidth).map((it) => it.innerText)";
         for width in [1400, 1200, 1180, 1179, 1100, 900, 820, 390] {
@@ -199,6 +209,7 @@ fn nothing_in_the_lag_table_is_cut_off() {
                 .await;
             assert_eq!(browser.eval(clipped).await, json!([]), "at {width} px");
         }
+
         postgres::end(standby);
         postgres::end(primary);
     });
@@ -216,6 +227,7 @@ fn the_lag_of_the_replica_is_shown() {
         for part in ["Replication lag", "replica", "primary", "critical 30 s"] {
             assert!(shown.contains(part), "{part}: {shown}");
         }
+
         // The replica is caught up, so its forecast has no interval.
         browser
             .until("document.querySelector('#sections .chart .forecast')")
@@ -235,23 +247,27 @@ fn a_growing_lag_shows_when_it_will_be_critical() {
         browser
             .until(&format!("/^[0-9.]+ (s|min)$/.test({cell})"))
             .await;
+
         // A column on a desktop; on a phone the name is beside the value. The message does not repeat it.
         let head = browser.text("#sections thead").await;
         assert!(head.contains("critical in"), "{head}");
         let message = browser.text("#sections tbody").await;
         assert!(!message.contains("reaches"), "{message}");
+
         browser
             .until("document.querySelector('#sections .chart .forecast')?.getAttribute('d')")
             .await;
         browser
             .until("document.querySelector('#sections .chart .interval')")
             .await;
+
         browser.emulate_phone().await;
         let named = format!(
             "getComputedStyle({}, '::before').content.includes('critical in')",
             cell.trim_end_matches("?.innerText")
         );
         assert_eq!(browser.eval(&named).await, true);
+
         // It is in the metrics as well.
         node.wait_until("/metrics", |_, body| {
             body.contains("\nhealth_lag_breach_in_seconds{")

@@ -27,6 +27,7 @@ fn an_update_keeps_search_focus_and_scroll_position() {
         "100ms",
         "--without-own-checks",
     ]);
+
     browse(async |browser| {
         browser.open_page(&node.address).await;
         browser.until("checks.size === 202").await;
@@ -35,12 +36,14 @@ fn an_update_keeps_search_focus_and_scroll_position() {
         browser
             .until("document.querySelectorAll('.check:not([hidden])').length === 111")
             .await;
+
         browser
             .eval("(checks.get('noop-17').row.open = true)")
             .await;
         browser.press(Key::Left).await;
         browser.press(Key::Left).await;
         browser.eval("(scrollTo(0, 120), true)").await;
+
         browser.eval(COUNT_UPDATES).await;
         let before = browser.eval(UI_STATE).await;
         assert_eq!(before[1], 4, "{before}");
@@ -57,6 +60,7 @@ fn an_update_keeps_search_focus_and_scroll_position() {
             .await;
         browser.until("window.updates >= 3").await;
         assert_eq!(browser.eval(UI_STATE).await, before);
+
         // The caret has not moved.
         browser.type_text("p").await;
         assert_eq!(
@@ -80,6 +84,7 @@ fn a_row_that_moves_keeps_focus_and_stays_open() {
         .chain(["--interval", "50ms", "--without-own-checks"])
         .collect();
     let node = Node::start(&flags);
+
     browse(async |browser| {
         browser.open_page(&node.address).await;
         browser
@@ -88,6 +93,7 @@ fn a_row_that_moves_keeps_focus_and_stays_open() {
         browser
             .eval("(checks.get('b').row.open = true, checks.get('b').row.firstChild.focus(), true)")
             .await;
+
         let kept =
             "document.activeElement === checks.get('b').row.firstChild && checks.get('b').row.open";
         let group = |name: &str| {
@@ -95,9 +101,11 @@ fn a_row_that_moves_keeps_focus_and_stays_open() {
                 "checks.get({name:?}).row.closest('.group').querySelector('h3').innerText.startsWith('Failing')"
             )
         };
+
         directory.remove("b");
         browser.until(&group("b")).await;
         assert_eq!(browser.eval(kept).await, true, "it moved");
+
         for name in ["a", "c"] {
             directory.remove(name);
             browser.until(&group(name)).await;
@@ -105,6 +113,7 @@ fn a_row_that_moves_keeps_focus_and_stays_open() {
         }
         let order = "[...document.querySelectorAll('.group:not([hidden]) .name')].slice(0, 3).map((it) => it.firstChild.data).join()";
         assert_eq!(browser.eval(order).await, "a,b,c");
+
         directory.write("a");
         browser.until(&format!("!{}", group("a"))).await;
         assert_eq!(browser.eval(kept).await, true, "a left it");

@@ -24,6 +24,7 @@ fn a_failing_check_moves_to_another_group() {
         "--node-id",
         "n7",
     ]);
+
     browse(async |browser| {
         browser.open_page(&node.address).await;
         browser
@@ -69,11 +70,13 @@ fn the_keyboard_can_search_and_open_a_check() {
         "50ms",
         "--without-own-checks",
     ]);
+
     browse(async |browser| {
         browser.open_page(&node.address).await;
         browser
             .until("document.querySelectorAll('.check').length === 6")
             .await;
+
         browser.type_text("/").await;
         browser
             .until("document.activeElement.id === 'search'")
@@ -83,6 +86,7 @@ fn the_keyboard_can_search_and_open_a_check() {
             .until("document.querySelectorAll('.check:not([hidden])').length === 1")
             .await;
         assert_eq!(browser.text("#matches").await, "1 of 6 checks match");
+
         // After the search follow the status filters, the group, and the row in it.
         for _ in 0..20 {
             browser.press(Key::Tab).await;
