@@ -128,23 +128,33 @@ pub(super) fn parse(
         Some(((*name).to_owned(), value))
     });
 
-    let mut mode = None;
-    let mut root = None;
-    let mut certificate = None;
-    let mut key = None;
-    let mut requires_tls = false;
-    let mut sends_host_name = true;
+    let (tls, mut for_client) = partition(defaults.chain(parameters))?;
+    let role = take_role(&mut for_client);
+    let config = client_config(for_client)?;
+    let tls = tls.into_settings(config.get_ssl_negotiation())?;
+    Ok((config, tls, role))
+}
+
+/// Separates the TLS parameters from those that `tokio-postgres` gets.
+fn partition(
+    parameters: impl Iterator<Item = Parameter>,
+) -> Result<(TlsParameters, BTreeMap<String, String>), InvalidSettings> {
+    let mut tls = TlsParameters {
+        sends_host_name: true,
+        ..TlsParameters::default()
+    };
     // A later value replaces an earlier one. The client would add a second host or port instead.
     let mut for_client = BTreeMap::from([("port".to_owned(), "5432".to_owned())]);
-    for (name, value) in defaults.chain(parameters) {
+
+    for (name, value) in parameters {
         // The names with a hyphen are sqlx's.
         match (name.as_str(), value.as_str()) {
-            ("sslmode" | "ssl-mode", _) => mode = Some(value.to_lowercase()),
-            ("sslrootcert" | "ssl-root-cert" | "ssl-ca", _) => root = Some(value),
-            ("sslcert" | "ssl-cert", _) => certificate = Some(value),
-            ("sslkey" | "ssl-key", _) => key = Some(value),
-            ("sslsni", _) => sends_host_name = value == "1",
-            ("ssl", "true") | ("requiressl", "1") => requires_tls = true,
+            ("sslmode" | "ssl-mode", _) => tls.mode = Some(value.to_lowercase()),
+            ("sslrootcert" | "ssl-root-cert" | "ssl-ca", _) => tls.root = Some(value),
+            ("sslcert" | "ssl-cert", _) => tls.certificate = Some(value),
+            ("sslkey" | "ssl-key", _) => tls.key = Some(value),
+            ("sslsni", _) => tls.sends_host_name = value == "1",
+            ("ssl", "true") | ("requiressl", "1") => tls.is_required = true,
             ("keepalives_count", _) => _ = for_client.insert("keepalives_retries".into(), value),
             // These values demand nothing that is missing here.
             ("ssl", "false")
@@ -174,31 +184,43 @@ pub(super) fn parse(
         }
     }
 
-    let role = take_role(&mut for_client);
-    let config = client_config(for_client)?;
+    Ok((tls, for_client))
+}
 
-    let root = root.filter(|path| !path.is_empty());
-    let certificate = certificate.filter(|path| !path.is_empty());
-    let key = key.filter(|path| !path.is_empty());
-    let has_system_roots = root.as_deref() == Some("system");
-    let mut mode = parse_mode(mode.as_deref(), has_system_roots)?;
-    if requires_tls {
-        mode = mode.max(Mode::Require);
-    }
-    if config.get_ssl_negotiation() == SslNegotiation::Direct && mode < Mode::Require {
-        return Err(invalid(
-            "sslnegotiation=direct needs sslmode=require, verify-ca or verify-full",
-        ));
-    }
+/// The TLS parameters of an address, before they are validated.
+#[derive(Default)]
+struct TlsParameters {
+    mode: Option<String>,
+    root: Option<String>,
+    certificate: Option<String>,
+    key: Option<String>,
+    is_required: bool,
+    sends_host_name: bool,
+}
 
-    let tls = TlsSettings {
-        mode,
-        root: if has_system_roots { None } else { root },
-        certificate,
-        key,
-        sends_host_name,
-    };
-    Ok((config, tls, role))
+impl TlsParameters {
+    fn into_settings(self, negotiation: SslNegotiation) -> Result<TlsSettings, InvalidSettings> {
+        let root = self.root.filter(|path| !path.is_empty());
+        let has_system_roots = root.as_deref() == Some("system");
+
+        let mut mode = parse_mode(self.mode.as_deref(), has_system_roots)?;
+        if self.is_required {
+            mode = mode.max(Mode::Require);
+        }
+        if negotiation == SslNegotiation::Direct && mode < Mode::Require {
+            return Err(invalid(
+                "sslnegotiation=direct needs sslmode=require, verify-ca or verify-full",
+            ));
+        }
+
+        Ok(TlsSettings {
+            mode,
+            root: if has_system_roots { None } else { root },
+            certificate: self.certificate.filter(|path| !path.is_empty()),
+            key: self.key.filter(|path| !path.is_empty()),
+            sends_host_name: self.sends_host_name,
+        })
+    }
 }
 
 fn take_role(parameters: &mut BTreeMap<String, String>) -> Role {
