@@ -108,9 +108,20 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
     let Some(command) = command else {
         return Err("expected a command".into());
     };
-    match (command.as_str(), operands.as_slice()) {
+    build_command(&command, &operands, &client, admin, wait)
+}
+
+/// Builds `command`, and rejects the operands and options that it does not take.
+fn build_command(
+    command: &str,
+    operands: &[String],
+    client: &ClientOptions,
+    admin: AdminOptions,
+    wait: Option<Duration>,
+) -> Result<Command, lexopt::Error> {
+    match (command, operands) {
         ("members" | "maintenance" | "step-down" | "config" | "audit", _) if wait.is_none() => {
-            let request = AdminRequest::new(&command, &operands, admin, &client);
+            let request = AdminRequest::new(command, operands, admin, client);
             request.map(Command::Admin).map_err(lexopt::Error::Custom)
         }
         ("probe" | "watch", _) if admin != AdminOptions::default() => {
