@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use health_core::integration::{catch_panic, lock};
+use health_core::integration::{catch_panic, error_chain, lock};
 use health_core::model::Lifecycle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -158,7 +158,9 @@ impl Poller {
     /// Fails if an option of the source is invalid, if the interval or the timeout is zero or longer than a day, if an
     /// expected follower cannot be registered, or if the node has stopped.
     pub fn start(mut self) -> Result<Polling, LagError> {
-        self.source.validate().map_err(LagError::Options)?;
+        self.source
+            .validate()
+            .map_err(|error| LagError::Options(error_chain(&*error)))?;
         #[cfg(feature = "deserialize")]
         for config in &self.configs {
             self.interval = config.interval.unwrap_or(self.interval);

@@ -65,8 +65,8 @@ pub trait LagSource: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Return a sentence that names the first invalid option.
-    fn validate(&self) -> Result<(), String> {
+    /// Return an error that names the first invalid option.
+    fn validate(&self) -> Result<(), BoxError> {
         Ok(())
     }
 }

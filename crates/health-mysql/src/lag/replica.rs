@@ -4,6 +4,7 @@ use std::sync::Mutex;
 
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
+use health_core::BoxError;
 use health_core::integration::lock;
 use health_lag::{Expected, LagSource, Readings, Sample, SourceError, query_leader};
 
@@ -180,9 +181,9 @@ impl LagSource for MysqlReplica {
         Expected::Named(self.name.clone())
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), BoxError> {
         match &self.heartbeat {
-            Some(Err(error)) => Err(error.to_string()),
+            Some(Err(error)) => Err(error.to_string().into()),
             _ => Ok(()),
         }
     }
