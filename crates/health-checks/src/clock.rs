@@ -25,8 +25,8 @@ pub(crate) fn wall() -> SystemTime {
     SystemTime::now()
 }
 
-/// The usual `divisor` of [`before`].
-pub(crate) const ONE_TWENTIETH: u32 = 20;
+/// The usual `divisor` of [`before`]. It leaves a check a twentieth of its time to report a result.
+pub(crate) const REPORT_TIME_DIVISOR: u32 = 20;
 
 /// `deadline`, minus the remaining time divided by `divisor`.
 pub(crate) fn before(now: Instant, deadline: Instant, divisor: u32) -> Instant {

@@ -103,5 +103,5 @@ pub fn now() -> Instant {
 /// Returns the time at which a check should stop waiting. It is shortly before the check's timeout, so that the check
 /// can still report what it waited for.
 pub fn deadline(cx: &CheckContext) -> Instant {
-    clock::before(clock::instant(), cx.deadline(), clock::ONE_TWENTIETH)
+    clock::before(clock::instant(), cx.deadline(), clock::REPORT_TIME_DIVISOR)
 }

@@ -275,7 +275,7 @@ impl Check for KeyValueCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
         let started = clock::instant();
         let deadline = Deadline::new(started, cx, DELETE_TIME_DIVISOR);
-        let end = Deadline::new(started, cx, clock::ONE_TWENTIETH);
+        let end = Deadline::new(started, cx, clock::REPORT_TIME_DIVISOR);
 
         let mut reads = 0;
         let earlier_key = self.delete(deadline, true).await;

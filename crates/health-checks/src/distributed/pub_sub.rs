@@ -209,7 +209,7 @@ impl Check for PubSubCheck {
         if let Some(max_wait) = started.checked_add(self.wait) {
             deadline.at = deadline.at.min(max_wait);
         }
-        let close_deadline = Deadline::new(started, cx, clock::ONE_TWENTIETH);
+        let close_deadline = Deadline::new(started, cx, clock::REPORT_TIME_DIVISOR);
         let mut others = 0;
         let subscribing = self.pub_sub.subscribe(&self.topic);
         // The subscription ends with the run, also if the run is dropped.

@@ -88,7 +88,10 @@ impl Input<'_> {
 }
 
 /// The mean score, weighted by impact, in 0..=1; 1 if there are no inputs.
-#[allow(clippy::cast_precision_loss, reason = "a million")]
+#[allow(
+    clippy::cast_precision_loss,
+    reason = "`SCORE_ONE` is exact as an `f64`"
+)]
 pub(crate) fn mean_score(inputs: &[Input<'_>]) -> f64 {
     let one = SCORE_ONE as f64;
     let mut sum = 0.0;
