@@ -1,8 +1,8 @@
-//! A service that migrates its database before it is ready. Meanwhile `/readyz` is 503 and names the migration,
-//! and `/users` is 503 with `Retry-After`.
+//! A service that migrates its database before it is ready. Meanwhile `/readyz` is 503 and names
+//! the migration, and `/users` is 503 with `Retry-After`.
 //!
-//! The argument is how long the migration takes, 20 s by default. With a second argument, `fail`, the migration
-//! fails, and the process exits with code 70. A stop signal abandons the migration.
+//! The argument is how long the migration takes, 20 s by default. With a second argument, `fail`,
+//! the migration fails, and the process exits with code 70. A stop signal abandons the migration.
 #![expect(clippy::print_stdout, reason = "prints its address")]
 
 use std::error::Error;

@@ -1,6 +1,7 @@
 //! Server-sent events and a WebSocket that end cleanly in a shutdown.
 //!
-//! - `/news` is mostly silent. It needs no code: `with_health` ends the silent event stream of a `GET`.
+//! - `/news` is mostly silent. It needs no code: `with_health` ends the silent event stream of a
+//!   `GET`.
 //! - `/ticks` never falls silent, so it ends itself when intake stops.
 //! - `/echo` is a WebSocket. It sends a close frame, and the shutdown waits for that.
 #![expect(clippy::print_stdout, reason = "prints its address")]
@@ -82,7 +83,8 @@ fn every(pause: Duration) -> impl Stream<Item = Result<Event, Infallible>> {
 async fn echo(State(app): State<App>, upgrade: WebSocketUpgrade) -> Response {
     let open = app.sockets.token();
     upgrade.on_upgrade(|mut socket| async move {
-        // This also cancels a reply. If a message must not be lost, cancel only `recv`, as `docs/axum.md` does.
+        // This also cancels a reply. If a message must not be lost, cancel only `recv`, as
+        // `docs/axum.md` does.
         tokio::select! {
             () = echo_messages(&mut socket) => {}
             () = app.health.streams_closed() => close(&mut socket).await,

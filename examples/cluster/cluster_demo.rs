@@ -1,5 +1,5 @@
-//! Three replicas over an SQLite file. Their leader is killed, an operator makes two bad changes, one replica loses its
-//! database, and then all of them do. Open the page of a replica meanwhile.
+//! Three replicas over an SQLite file. Their leader is killed, an operator makes two bad changes,
+//! one replica loses its database, and then all of them do. Open the page of a replica meanwhile.
 #![expect(clippy::print_stdout, reason = "tells what happens")]
 #![expect(
     clippy::disallowed_methods,

@@ -1,4 +1,5 @@
-//! One replica of a cluster. Start several with the same `--store`, and open `/health/ui` of any of them.
+//! One replica of a cluster. Start several with the same `--store`, and open `/health/ui` of any of
+//! them.
 #![expect(clippy::print_stdout, reason = "says where it listens, and who leads")]
 #![expect(clippy::print_stderr, reason = "says why it does not start")]
 

@@ -180,7 +180,8 @@ impl Process {
     }
 }
 
-/// Polls all replicas until their responses have a result, and prints it with the time that it took.
+/// Polls all replicas until their responses have a result, and prints it with the time that it
+/// took.
 async fn wait<T: Display>(
     replicas: &[Process],
     path: &str,

@@ -1,7 +1,8 @@
-//! Runs a job once per period on one of several replicas. Start it in two terminals, and stop or kill the leader.
-//! A leader that was killed is replaced after its lease of 15 s.
+//! Runs a job once per period on one of several replicas. Start it in two terminals, and stop or
+//! kill the leader. A leader that was killed is replaced after its lease of 15 s.
 //!
-//! The argument is the period, 1 s by default. With `leader 1h`, restarts and new leaders cause no further round.
+//! The argument is the period, 1 s by default. With `leader 1h`, restarts and new leaders cause no
+//! further round.
 #![expect(clippy::print_stdout, reason = "printing is the job")]
 
 use std::error::Error;

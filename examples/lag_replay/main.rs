@@ -32,8 +32,8 @@ struct Flags {
     )]
     #[arg(value_parser = Horizon::parse)]
     horizon: Vec<Horizon>,
-    /// The critical limit, whose breach is predicted; the warning limit is 5 s, or half of it if that is
-    /// less
+    /// The critical limit, whose breach is predicted; the warning limit is 5 s, or half of it if
+    /// that is less
     #[arg(long, value_name = "TIME", default_value = "30", value_parser = positive_duration)]
     threshold: Duration,
     /// Skip invalid rows, and count them on stderr; otherwise the first one ends the replay

@@ -1,5 +1,5 @@
-//! Reads CSV records. A quoted field may contain line breaks, but a quote that is never closed affects only its
-//! own line. The `csv` crate splits the fields.
+//! Reads CSV records. A quoted field may contain line breaks, but a quote that is never closed
+//! affects only its own line. The `csv` crate splits the fields.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead};

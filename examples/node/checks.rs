@@ -1,4 +1,5 @@
-//! The checks of the node: of this process and machine, of files and servers, and those that do nothing.
+//! The checks of the node: of this process and machine, of files and servers, and those that do
+//! nothing.
 
 use std::error::Error;
 use std::io;

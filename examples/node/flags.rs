@@ -21,16 +21,16 @@ pub(crate) struct Flags {
     pub(crate) listen: String,
     /// A check that is unhealthy while PATH is missing; may be repeated
     ///
-    /// With `critical` its status is the node's; without, it degrades the node at most. With `live` it
-    /// fails /live too. With `startup` the node is starting until PATH has existed once.
+    /// With `critical` its status is the node's; without, it degrades the node at most. With `live`
+    /// it fails /live too. With `startup` the node is starting until PATH has existed once.
     #[arg(long, value_name = "NAME=PATH[:critical][:live][:startup]", value_parser = check_flag::parse)]
     pub(crate) file_check: Vec<CheckFlag>,
     /// A check of a server, with the options of --file-check; may be repeated
     ///
-    /// The schemes are tcp, http and https. The `databases` feature adds postgres, mysql, redis, rediss, nats and
-    /// tls (NATS). The `etcd` feature adds etcd, and etcds for TLS, which takes `?cacert=FILE&cert=FILE&key=FILE`.
-    /// A PostgreSQL or Redis primary also reports the lag of its replicas. With `replica`,
-    /// a PostgreSQL, MySQL or Redis server reports its own lag.
+    /// The schemes are tcp, http and https. The `databases` feature adds postgres, mysql, redis,
+    /// rediss, nats and tls (NATS). The `etcd` feature adds etcd, and etcds for TLS, which takes
+    /// `?cacert=FILE&cert=FILE&key=FILE`. A PostgreSQL or Redis primary also reports the lag of its
+    /// replicas. With `replica`, a PostgreSQL, MySQL or Redis server reports its own lag.
     #[arg(long, value_name = "NAME=URL[:replica][:critical]", value_parser = check_flag::parse)]
     pub(crate) check: Vec<CheckFlag>,
     /// How many replicas each PostgreSQL or Redis primary of --check should have
@@ -51,14 +51,15 @@ pub(crate) struct Flags {
     /// --without-own-checks, the replica exists only if this flag is set.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) apply_time: Option<Duration>,
-    /// Run the `ingest` worker, whose jobs take this long; after 10 s a job degrades the node, and after 100 s the
-    /// node exits
+    /// Run the `ingest` worker, whose jobs take this long; after 10 s a job degrades the node, and
+    /// after 100 s the node exits
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     pub(crate) job_time: Option<Duration>,
     /// Leave out the checks of this process and machine, whose results depend on the machine
     #[arg(long)]
     pub(crate) without_own_checks: bool,
-    /// How often the checks of --check, --file-check and --checks run: 200ms, 2s, 1m or plain seconds
+    /// How often the checks of --check, --file-check and --checks run: 200ms, 2s, 1m or plain
+    /// seconds
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = positive_duration)]
     pub(crate) interval: Duration,
     /// Where to serve the gRPC health service

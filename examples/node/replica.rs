@@ -1,4 +1,5 @@
-//! A simulated leader and follower, so that the node has a replication lag. Their positions are counters.
+//! A simulated leader and follower, so that the node has a replication lag. Their positions are
+//! counters.
 
 use std::time::Duration;
 

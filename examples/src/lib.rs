@@ -19,7 +19,8 @@ pub fn fail(code: u8, error: &dyn Display) -> ExitCode {
     code.into()
 }
 
-/// Prints to stdout on a separate thread, because a full pipe that is not read would block the caller.
+/// Prints to stdout on a separate thread, because a full pipe that is not read would block the
+/// caller.
 pub fn print(text: String) {
     // The program works without the text too, so errors are ignored.
     let _ = std::thread::Builder::new()

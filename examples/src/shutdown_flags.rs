@@ -17,8 +17,8 @@ use crate::{duration, positive_duration};
     reason = "a comment here would replace that of the program"
 )]
 pub struct ShutdownFlags {
-    /// How long requests are still served after readiness has failed; none after SIGINT [default: 5s,
-    /// or a fifth of a shorter deadline]
+    /// How long requests are still served after readiness has failed; none after SIGINT
+    /// [default: 5s, or a fifth of a shorter deadline]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub drain_delay: Option<Duration>,
     /// How long the whole shutdown may take

@@ -62,7 +62,8 @@ const STEPS: &[Step] = &[
 /// The steps that run beside the later ones, with the CPU time that those leave.
 const BACKGROUND: [&str; 6] = ["clippy", "features", "docs", "fuzz", "services", "readme"];
 
-/// The steps with these names and their prerequisites, in the order of CI. Without names, all steps.
+/// The steps with these names and their prerequisites, in the order of CI. Without names, all
+/// steps.
 fn select(names: &[String]) -> Vec<&'static Step> {
     let is_named = |step: &str| names.is_empty() || names.iter().any(|name| name == step);
     let wanted = |step: &&Step| is_named(step.name) || step.name == "build" && is_named("test");
@@ -86,7 +87,8 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// The tests mostly wait for servers and timers. The background steps run meanwhile, in a process of low priority.
+/// The tests mostly wait for servers and timers. The background steps run meanwhile, in a process
+/// of low priority.
 fn run_all(sh: &Shell) -> Result<()> {
     let is_foreground = |step: &&Step| !BACKGROUND.contains(&step.name);
     let mut steps = STEPS.iter().peekable();

@@ -1,4 +1,5 @@
-//! Installs the Debian packages that CI needs. Without root or `apt-get` it prints the command instead.
+//! Installs the Debian packages that CI needs. Without root or `apt-get` it prints the command
+//! instead.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -33,7 +34,8 @@ pub(crate) const GIT: Need = need("git", "git --version");
 /// A C++ compiler, which builds libFuzzer.
 pub(crate) const CPP: Need = need("g++", "c++ --version");
 
-/// For a build with all features: the etcd client generates code from protobuf files, and diesel links libpq.
+/// For a build with all features: the etcd client generates code from protobuf files, and diesel
+/// links libpq.
 pub(crate) const BUILD: &[&Need] = &[
     &need("protobuf-compiler", "protoc --version"),
     &need(
@@ -43,7 +45,8 @@ pub(crate) const BUILD: &[&Need] = &[
     &need("libpq-dev", "ls /usr/include/postgresql/libpq-fe.h"),
 ];
 
-/// For the recipes: the Kafka client builds librdkafka, and the MongoDB and S3 clients link OpenSSL.
+/// For the recipes: the Kafka client builds librdkafka, and the MongoDB and S3 clients link
+/// OpenSSL.
 pub(crate) const RECIPES: &[&Need] = &[
     &CPP,
     &need("make", "make --version"),
@@ -98,14 +101,16 @@ pub(crate) fn ensure(sh: &Shell, needs: &[&Need]) -> Result<()> {
 
 /// Runs `apt-get`, and retries while another process holds one of its locks.
 ///
-/// The `DPkg::Lock::Timeout` option is not enough: it covers neither the package lists nor the download cache.
+/// The `DPkg::Lock::Timeout` option is not enough: it covers neither the package lists nor the
+/// download cache.
 fn apt_get(sh: &Shell, arguments: &[&str]) -> Result<()> {
     let apt = || {
         cmd!(sh, "apt-get -qq {arguments...}")
             .env("DEBIAN_FRONTEND", "noninteractive")
             // Prevents the packages from starting their servers. Tests start their own.
             .env("RUNLEVEL", "1")
-            // All failures have the same exit code, so only the English message identifies a held lock.
+            // All failures have the same exit code, so only the English message identifies a held
+            // lock.
             .env("LC_ALL", "C")
     };
     println!("$ {}", apt());

@@ -1,4 +1,5 @@
-//! Builds the programs of the README and the guides as new projects, each with the dependencies above it.
+//! Builds the programs of the README and the guides as new projects, each with the dependencies
+//! above it.
 
 use std::path::{Path, PathBuf};
 
@@ -53,7 +54,8 @@ impl Projects {
     }
 }
 
-/// Makes `folder` a workspace with a project for each program. Returns the name and the code of each.
+/// Makes `folder` a workspace with a project for each program. Returns the name and the code of
+/// each.
 fn create_workspace(
     sh: &Shell,
     folder: &Path,

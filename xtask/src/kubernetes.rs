@@ -1,6 +1,7 @@
 //! `cargo xtask kubernetes`: tests the manifests of `docs/operations` with real pods.
 //!
-//! The task builds the examples, and then runs itself again inside the cluster that `xtask/kube.sh` starts.
+//! The task builds the examples, and then runs itself again inside the cluster that `xtask/kube.sh`
+//! starts.
 
 mod app;
 mod epochs;

@@ -1,4 +1,5 @@
-//! `cargo xtask release-check`: checks that the crates are ready for a release. It publishes nothing.
+//! `cargo xtask release-check`: checks that the crates are ready for a release. It publishes
+//! nothing.
 //!
 //! Toolchains and build results are kept in the `release-check` folder within the target folder.
 
@@ -121,7 +122,8 @@ fn check_features(sh: &Shell) -> Result<()> {
     let hack = tools::HACK.ensure(sh)?;
     cmd!(sh, "{hack} hack clippy --workspace --ignore-private")
         .args(["--each-feature", "--exclude-all-features"])
-        // Its default feature selects the version of `k8s-openapi`, which does not build without one.
+        // Its default feature selects the version of `k8s-openapi`, which does not build without
+        // one.
         .args(["--exclude", "health-kubernetes", "--", "-Dwarnings"])
         .run()?;
     cmd!(sh, "{hack} hack clippy --package health-kubernetes")

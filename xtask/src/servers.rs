@@ -94,7 +94,8 @@ impl Server {
     fn test(&self, sh: &Shell) -> Result<()> {
         let Suite { name, variable } = self.suite;
         let folder = self.ensure(sh)?;
-        // The tests get the full path, because a search of `PATH` could find Debian's server instead.
+        // The tests get the full path, because a search of `PATH` could find Debian's server
+        // instead.
         let program = folder.join(self.program);
         cmd!(sh, "{program} --version").run()?;
         // Clients such as `pg_receivewal` must match the server.

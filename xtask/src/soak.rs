@@ -1,5 +1,6 @@
-//! `cargo xtask soak`: runs the tests that take too long for CI: many runs of the leak tests, traffic through pools
-//! in real time, a service under CPU load, the simulators, and the fuzz targets.
+//! `cargo xtask soak`: runs the tests that take too long for CI: many runs of the leak tests,
+//! traffic through pools in real time, a service under CPU load, the simulators, and the fuzz
+//! targets.
 
 use anyhow::Result;
 use xshell::{Shell, cmd};

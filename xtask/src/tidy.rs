@@ -1,4 +1,5 @@
-//! `cargo xtask tidy`: checks the layers of the crates and the links in the documents, and prints all violations.
+//! `cargo xtask tidy`: checks the layers of the crates and the links in the documents, and prints
+//! all violations.
 
 mod layers;
 mod links;

@@ -1,4 +1,5 @@
-//! Installs tools at pinned versions into a Python environment in the target folder, when a step first needs them.
+//! Installs tools at pinned versions into a Python environment in the target folder, when a step
+//! first needs them.
 
 use std::path::PathBuf;
 

@@ -10,7 +10,8 @@ pub(crate) fn instant() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
-/// The monotonic clock of the system, which a test cannot pause. Use it for a comparison with CPU time.
+/// The monotonic clock of the system, which a test cannot pause. Use it for a comparison with CPU
+/// time.
 pub(crate) fn real_instant() -> Instant {
     Instant::now()
 }

@@ -1,7 +1,7 @@
 //! Checks that send a message through a message broker, or a value through a key-value store.
 //!
-//! A service implements the trait for its broker or store, and registers the check. The `health-redis`, `health-etcd`
-//! and `health-nats` crates implement the traits.
+//! A service implements the trait for its broker or store, and registers the check. The
+//! `health-redis`, `health-etcd` and `health-nats` crates implement the traits.
 //!
 //! | check | question | every / timeout |
 //! |---|---|---|
@@ -9,7 +9,8 @@
 //! | [`KeyValueCheck`] | Does a value come back from [`KeyValue`]? | 90 s / 20 s |
 //!
 //! Both have a `latency_ms` detail if the round trip was completed. The message quotes the error of
-//! the trait, with credentials redacted. The [history](health_core::Health::history) of a check has its success rate.
+//! the trait, with credentials redacted. The [history](health_core::Health::history) of a check has
+//! its success rate.
 //!
 //! For numbers that the service already has, such as connections, replication lag or the length of
 //! a queue, see [`gauge`](crate::gauge()).

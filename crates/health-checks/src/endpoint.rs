@@ -92,7 +92,8 @@ fn is_ipv6(host: &str) -> bool {
 pub(crate) struct Quoted<'a>(pub(crate) &'a str);
 
 impl Quoted<'_> {
-    /// Whether the text has only the characters of a host and a port, and so is not a URL with a password.
+    /// Whether the text has only the characters of a host and a port, and so is not a URL with a
+    /// password.
     fn is_safe_to_show(&self) -> bool {
         (1..=MAX_NAME).contains(&self.0.len())
             && self

@@ -52,14 +52,14 @@ use crate::validation::{Validated, Validation};
 ///
 /// Use it for a value that the service already has, such as the length of a queue.
 ///
-/// `read` may return an integer, a float or a [`Duration`], an `Option` of these, or a `Result` in which `?` works with
-/// any error.
+/// `read` may return an integer, a float or a [`Duration`], an `Option` of these, or a `Result` in
+/// which `?` works with any error.
 ///
 /// `None`, an error, a panic and a float that is not finite are always unhealthy. Without limits
 /// any number is healthy.
 ///
-/// Each run calls `read` on a dedicated thread, so it may block. The number is in the `value` detail, or in
-/// `value_seconds` for a [`Duration`].
+/// Each run calls `read` on a dedicated thread, so it may block. The number is in the `value`
+/// detail, or in `value_seconds` for a [`Duration`].
 ///
 /// # Examples
 ///
@@ -147,8 +147,8 @@ impl<N: Number> Gauge<N> {
         Self { name, read, rules }
     }
 
-    /// Sets the values from which the check is degraded and unhealthy. Use it where a high value is bad, such as the
-    /// length of a queue.
+    /// Sets the values from which the check is degraded and unhealthy. Use it where a high value is
+    /// bad, such as the length of a queue.
     ///
     /// Registration fails unless `degraded` ≤ `unhealthy`.
     pub fn limits(mut self, degraded: N, unhealthy: N) -> Self {
@@ -156,8 +156,8 @@ impl<N: Number> Gauge<N> {
         self
     }
 
-    /// Sets the values below which the check is degraded and unhealthy. Use it where a low value is bad, such as the
-    /// number of peers. A gauge may have both these and [`limits`](Self::limits).
+    /// Sets the values below which the check is degraded and unhealthy. Use it where a low value is
+    /// bad, such as the number of peers. A gauge may have both these and [`limits`](Self::limits).
     ///
     /// Registration fails unless `degraded` ≥ `unhealthy`.
     pub fn lower_limits(mut self, degraded: N, unhealthy: N) -> Self {
@@ -165,8 +165,8 @@ impl<N: Number> Gauge<N> {
         self
     }
 
-    /// Sets the unit that messages show after the number, such as `MB`. Without a unit, an integer is shown as a count:
-    /// `3 peers`.
+    /// Sets the unit that messages show after the number, such as `MB`. Without a unit, an integer
+    /// is shown as a count: `3 peers`.
     pub fn unit(mut self, unit: impl Into<String>) -> Self {
         self.rules.unit = Some(unit.into());
         self
@@ -273,7 +273,8 @@ impl<N: Number> Rules<N> {
     }
 }
 
-/// A value that the closure of a [`gauge()`] can return: a [`Number`], an `Option` of one, or a `Result` of either.
+/// A value that the closure of a [`gauge()`] can return: a [`Number`], an `Option` of one, or a
+/// `Result` of either.
 ///
 /// This trait is sealed.
 #[diagnostic::on_unimplemented(

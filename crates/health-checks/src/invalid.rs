@@ -5,10 +5,11 @@ use thiserror::Error;
 
 const MAX_PROBLEM_BYTES: usize = 512;
 
-/// The error for connection settings that cannot be used, such as a malformed URL or an unreadable certificate.
+/// The error for connection settings that cannot be used, such as a malformed URL or an unreadable
+/// certificate.
 ///
-/// The `connect` constructors of the server crates and the TLS settings return it. The message is one short line
-/// without credentials, so it is safe to log.
+/// The `connect` constructors of the server crates and the TLS settings return it. The message is
+/// one short line without credentials, so it is safe to log.
 ///
 /// # Examples
 ///

@@ -23,12 +23,13 @@
 //! # #[cfg(not(all(feature = "system", feature = "http")))] fn main() {}
 //! ```
 //!
-//! The defaults work in a container as well as on a laptop, so most checks need no options. If you do set some, set
-//! the check's own options first. The [common ones](health_core::CheckExt), such as `critical()` and `interval(…)`, come
-//! last because they turn the check into a [`Registration`](health_core::Registration).
+//! The defaults work in a container as well as on a laptop, so most checks need no options. If you
+//! do set some, set the check's own options first. The [common ones](health_core::CheckExt), such
+//! as `critical()` and `interval(…)`, come last because they turn the check into a
+//! [`Registration`](health_core::Registration).
 //!
-//! Constructors and setters never fail. [`Health::register`](health_core::Health::register) validates the options, and
-//! returns the first problem.
+//! Constructors and setters never fail. [`Health::register`](health_core::Health::register)
+//! validates the options, and returns the first problem.
 //!
 //! # Checks
 //!
@@ -44,14 +45,15 @@
 //! | `passive` | the [error rate and response times](passive::RateCheck) that the service records |
 //! | `distributed` | round trips through a [broker](distributed::PubSubCheck) or a [key-value store](distributed::KeyValueCheck); `testing` adds in-memory versions of both |
 //!
-//! TLS needs a crypto provider: enable `ring` or `aws-lc-rs`, whichever your service has. Plain HTTP and the service's
-//! own reqwest client need neither.
+//! TLS needs a crypto provider: enable `ring` or `aws-lc-rs`, whichever your service has. Plain
+//! HTTP and the service's own reqwest client need neither.
 //!
-//! Databases and brokers have separate crates: `health-postgres`, `health-mysql`, `health-redis`, `health-etcd`,
-//! `health-nats` and `health-sqlite`. To combine checks, as in "two of three replicas", use a [`Group`](health_core::Group).
+//! Databases and brokers have separate crates: `health-postgres`, `health-mysql`, `health-redis`,
+//! `health-etcd`, `health-nats` and `health-sqlite`. To combine checks, as in "two of three
+//! replicas", use a [`Group`](health_core::Group).
 //!
-//! For anything else, pass a closure to [`check_fn`](health_core::check_fn) or [`gauge()`]. This gauge watches the age
-//! of a backup, and also fails if the file is missing:
+//! For anything else, pass a closure to [`check_fn`](health_core::check_fn) or [`gauge()`]. This
+//! gauge watches the age of a backup, and also fails if the file is missing:
 //!
 //! ```
 //! use std::time::Duration;
@@ -64,18 +66,20 @@
 //!
 //! # Limits
 //!
-//! A check that measures something takes two limits. With `limits(degraded, unhealthy)`, it changes its status when the
-//! value reaches each of them. Where a low value is bad, `lower_limits` does the same for values below the limits. Pass
-//! the same value twice to skip the degraded status. NaN, or limits in the wrong order, make registration fail.
+//! A check that measures something takes two limits. With `limits(degraded, unhealthy)`, it changes
+//! its status when the value reaches each of them. Where a low value is bad, `lower_limits` does
+//! the same for values below the limits. Pass the same value twice to skip the degraded status.
+//! NaN, or limits in the wrong order, make registration fail.
 //!
-//! Limits on a second quantity have a prefix, as in `inode_limits`. You can also limit how long any check takes, even a
-//! closure, with [`latency_limits`](health_core::CheckExt::latency_limits).
+//! Limits on a second quantity have a prefix, as in `inode_limits`. You can also limit how long any
+//! check takes, even a closure, with [`latency_limits`](health_core::CheckExt::latency_limits).
 //!
 //! # Details
 //!
-//! Checks report their measurements as details, and leave out values that they do not know. The name of a detail includes
-//! its unit, such as `_bytes`, `_ms` or `_seconds`. A `_rate` ranges from 0 to 1. A `_percent` ranges from 0 to 100, and is
-//! rounded down so that 99.99 % does not look like 100 %. `latency_ms` is how long the checked system took to respond.
+//! Checks report their measurements as details, and leave out values that they do not know. The
+//! name of a detail includes its unit, such as `_bytes`, `_ms` or `_seconds`. A `_rate` ranges from
+//! 0 to 1. A `_percent` ranges from 0 to 100, and is rounded down so that 99.99 % does not look
+//! like 100 %. `latency_ms` is how long the checked system took to respond.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 // With only some of the features, parts of the shared modules are unused.
 #![cfg_attr(

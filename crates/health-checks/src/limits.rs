@@ -46,7 +46,8 @@ impl<N: Copy + PartialOrd> StatusLimits<N> {
         }
     }
 
-    /// The status of `value`, and the limit that it has passed or would pass next. NaN is unhealthy.
+    /// The status of `value`, and the limit that it has passed or would pass next. NaN is
+    /// unhealthy.
     pub fn judge(self, value: N) -> (Status, N) {
         if !self.is_within(value, self.unhealthy) {
             (Status::Unhealthy, self.unhealthy)
@@ -73,7 +74,8 @@ impl<N: Copy + PartialOrd> StatusLimits<N> {
         }
     }
 
-    /// Describes invalid limits, and the valid order. `option` is their setter, and `show` formats a limit.
+    /// Describes invalid limits, and the valid order. `option` is their setter, and `show` formats
+    /// a limit.
     pub(crate) fn refusal(self, option: &str, show: impl Fn(N) -> String) -> String {
         let order = match self.direction {
             Direction::Rising => "<=",

@@ -10,7 +10,8 @@
 //! The system resolves names, on a thread of each check. Proxies and their environment variables
 //! are not used. The runtime needs its I/O driver (`enable_io` or `enable_all`).
 //!
-//! To require that some of several servers can be reached, put their checks in a [`Group`](health_core::Group):
+//! To require that some of several servers can be reached, put their checks in a
+//! [`Group`](health_core::Group):
 //!
 //! ```
 //! use health_checks::net::TcpCheck;

@@ -32,8 +32,8 @@ impl Resolver {
             return Ok(vec![SocketAddr::new(address, port)]);
         }
         if is_localhost(host) {
-            // `/etc/hosts` often has only one of them. IPv4 is last, because callers report the last error, and
-            // IPv6 may be disabled.
+            // `/etc/hosts` often has only one of them. IPv4 is last, because callers report the
+            // last error, and IPv6 may be disabled.
             return Ok(vec![
                 (Ipv6Addr::LOCALHOST, port).into(),
                 (Ipv4Addr::LOCALHOST, port).into(),

@@ -1,8 +1,8 @@
 //! Building blocks for the check of a database or another server.
 //!
-//! To use an unsupported SQL client with `health-postgres` or `health-mysql`, implement [`Query`]. To check another
-//! kind of server, [`check_fn`](health_core::check_fn) is usually enough. Use this module if the check should have the
-//! defaults and the messages of the built-in server checks.
+//! To use an unsupported SQL client with `health-postgres` or `health-mysql`, implement [`Query`].
+//! To check another kind of server, [`check_fn`](health_core::check_fn) is usually enough. Use this
+//! module if the check should have the defaults and the messages of the built-in server checks.
 //!
 //! # Examples
 //!
@@ -82,8 +82,9 @@ pub use {
 
 use crate::clock;
 
-/// Creates a registration with the defaults of the built-in server checks. The check is non-critical, and runs every
-/// 5 s with a timeout of 5 s. It becomes unhealthy after 3 failures, and recovers after 2 successes.
+/// Creates a registration with the defaults of the built-in server checks. The check is
+/// non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy after 3 failures,
+/// and recovers after 2 successes.
 pub fn registration(
     name: &'static str,
     description: &'static str,
@@ -100,8 +101,8 @@ pub fn now() -> Instant {
     clock::instant()
 }
 
-/// Returns the time at which a check should stop waiting. It is shortly before the check's timeout, so that the check
-/// can still report what it waited for.
+/// Returns the time at which a check should stop waiting. It is shortly before the check's timeout,
+/// so that the check can still report what it waited for.
 pub fn deadline(cx: &CheckContext) -> Instant {
     clock::before(clock::instant(), cx.deadline(), clock::REPORT_TIME_DIVISOR)
 }

@@ -1,6 +1,7 @@
 //! Single flight for blocking calls, each on its own thread.
 //!
-//! The blocking pool of the runtime is not used, because a runtime cannot shut down while a call hangs there.
+//! The blocking pool of the runtime is not used, because a runtime cannot shut down while a call
+//! hangs there.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -10,8 +11,8 @@ use tokio::sync::watch;
 
 type ResultReceiver<T> = watch::Receiver<Option<Arc<T>>>;
 
-/// Runs at most one blocking call at a time. Further callers wait for the same call, so a call that hangs
-/// takes only one thread, however often the check runs.
+/// Runs at most one blocking call at a time. Further callers wait for the same call, so a call that
+/// hangs takes only one thread, however often the check runs.
 #[derive(Debug)]
 pub(crate) struct SingleFlight<T>(
     /// The last call.

@@ -1,6 +1,7 @@
 //! Test doubles: a message broker and a key-value store in memory.
 //!
-//! A check whose result a test sets is in `health_core::testing`. Use this feature in `[dev-dependencies]`.
+//! A check whose result a test sets is in `health_core::testing`. Use this feature in
+//! `[dev-dependencies]`.
 //!
 //! ```
 //! use health_checks::distributed::PubSubCheck;
@@ -66,7 +67,8 @@ struct Subscriber {
 }
 
 impl MemoryPubSub {
-    /// Returns the number of open subscriptions, so that a test can assert that none is left behind.
+    /// Returns the number of open subscriptions, so that a test can assert that none is left
+    /// behind.
     pub fn subscriptions(&self) -> usize {
         self.subscribers().len()
     }

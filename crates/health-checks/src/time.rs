@@ -35,17 +35,21 @@ const RESERVE: Duration = Duration::from_millis(100);
 ///
 /// Use it if the service relies on the time, for example for leases or tokens.
 ///
-/// Each run queries each server once by SNTP, and takes the median of the responses. A server with a wrong clock is
-/// outvoted and named as long as most servers agree, so list at least three, or better four. The check is unhealthy
-/// unless a majority of the servers responds, and a majority of the responses agrees.
+/// Each run queries each server once by SNTP, and takes the median of the responses. A server with
+/// a wrong clock is outvoted and named as long as most servers agree, so list at least three, or
+/// better four. The check is unhealthy unless a majority of the servers responds, and a majority of
+/// the responses agrees.
 ///
-/// The check is degraded from 100 ms of drift, and unhealthy from 500 ms plus the uncertainty of the measurement.
+/// The check is degraded from 100 ms of drift, and unhealthy from 500 ms plus the uncertainty of
+/// the measurement.
 ///
-/// **Public servers** need care. The interval is at least 15 s. A server that asks for fewer requests is not queried
-/// for an hour, and one that denies its service for a day. Use your own or your provider's servers where you can.
+/// **Public servers** need care. The interval is at least 15 s. A server that asks for fewer
+/// requests is not queried for an hour, and one that denies its service for a day. Use your own or
+/// your provider's servers where you can.
 ///
-/// The check is registered as `ntp-drift`, and runs every 5 min with a jitter of 30 s and a timeout of 5 s. Its details
-/// are `drift_ms` (positive if this clock is ahead), `uncertainty_ms`, `servers`, `answers`, `outvoted` and `failed`.
+/// The check is registered as `ntp-drift`, and runs every 5 min with a jitter of 30 s and a timeout
+/// of 5 s. Its details are `drift_ms` (positive if this clock is ahead), `uncertainty_ms`,
+/// `servers`, `answers`, `outvoted` and `failed`.
 ///
 /// # Examples
 ///
@@ -63,7 +67,8 @@ pub struct NtpDriftCheck {
 }
 
 impl NtpDriftCheck {
-    /// Creates a check that queries these servers. Each is a name or an address, with a port if that is not 123.
+    /// Creates a check that queries these servers. Each is a name or an address, with a port if
+    /// that is not 123.
     ///
     /// Registration fails if the list is empty, or if a server is not `host` or `host:port`.
     pub fn new<S: AsRef<str>>(servers: impl IntoIterator<Item = S>) -> Self {
@@ -73,9 +78,10 @@ impl NtpDriftCheck {
         }
     }
 
-    /// Sets the drifts from which the check is degraded and unhealthy. The defaults are 100 ms and 500 ms. Choose them
-    /// below the drift that your protocol tolerates. A server agrees if its distance from the median is at most
-    /// `degraded` plus its uncertainty. The uncertainty of the measurement is added to `unhealthy` too.
+    /// Sets the drifts from which the check is degraded and unhealthy. The defaults are 100 ms and
+    /// 500 ms. Choose them below the drift that your protocol tolerates. A server agrees if its
+    /// distance from the median is at most `degraded` plus its uncertainty. The uncertainty of the
+    /// measurement is added to `unhealthy` too.
     ///
     /// Registration fails unless 1 µs ≤ `degraded` ≤ `unhealthy` ≤ 24 h.
     pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Self {
@@ -140,7 +146,8 @@ impl NtpDriftCheck {
 
         let uncertainties = agreeing.iter().map(|(_, answer)| answer.uncertainty_ms);
         let uncertainty = uncertainties.fold(f64::INFINITY, f64::min);
-        // A response that waits for a busy runtime looks like a drift, but raises the uncertainty by as much.
+        // A response that waits for a busy runtime looks like a drift, but raises the uncertainty
+        // by as much.
         let (at_best, _) = self.limits.judge(median.abs() - uncertainty);
         let (status, limit) = match self.limits.judge(median.abs()) {
             (Status::Unhealthy, _) if at_best != Status::Unhealthy => (Status::Degraded, tolerance),

@@ -42,8 +42,8 @@ pub fn provider() -> Result<Arc<CryptoProvider>, InvalidSettings> {
     Ok(Arc::new(create()))
 }
 
-/// Installs [`provider`] for the process, unless one is installed. Only for a client that takes no provider: it would
-/// panic in a program that is built with two.
+/// Installs [`provider`] for the process, unless one is installed. Only for a client that takes no
+/// provider: it would panic in a program that is built with two.
 #[doc(hidden)]
 pub fn install_provider() -> Result<(), InvalidSettings> {
     let _ = Arc::unwrap_or_clone(provider()?).install_default();
@@ -64,11 +64,11 @@ pub fn missing_provider() -> InvalidSettings {
 /// Use them for a server with a private authority, or one that requires a client certificate.
 ///
 /// By default, the server's certificate must match the host name and be issued under one of the
-/// system's root certificates. `SSL_CERT_FILE` and `SSL_CERT_DIR` replace those roots, which are read
-/// once per process.
+/// system's root certificates. `SSL_CERT_FILE` and `SSL_CERT_DIR` replace those roots, which are
+/// read once per process.
 ///
-/// TLS uses the rustls crypto provider that the process has installed, or else the one selected by the `aws-lc-rs` or
-/// `ring` feature.
+/// TLS uses the rustls crypto provider that the process has installed, or else the one selected by
+/// the `aws-lc-rs` or `ring` feature.
 ///
 /// # Examples
 ///
@@ -96,8 +96,8 @@ enum Trust {
 }
 
 impl Tls {
-    /// Creates settings that trust only the certificates in `pem`. Pass the root of a private authority, or a server's
-    /// self-signed certificate.
+    /// Creates settings that trust only the certificates in `pem`. Pass the root of a private
+    /// authority, or a server's self-signed certificate.
     ///
     /// # Errors
     ///
@@ -110,14 +110,14 @@ impl Tls {
         Ok(Self::trusting(Trust::Roots(roots)))
     }
 
-    /// Creates settings from a rustls configuration. Use it to share the service's own configuration, or for an option
-    /// that this type lacks.
+    /// Creates settings from a rustls configuration. Use it to share the service's own
+    /// configuration, or for an option that this type lacks.
     pub fn with_config(config: Arc<ClientConfig>) -> Self {
         Self::trusting(Trust::Config(config))
     }
 
-    /// Creates settings that encrypt the connection, but trust any certificate. Use them only in development: an
-    /// attacker on the network can pose as the server.
+    /// Creates settings that encrypt the connection, but trust any certificate. Use them only in
+    /// development: an attacker on the network can pose as the server.
     pub fn not_verified() -> Self {
         Self::trusting(Trust::Any)
     }
@@ -129,7 +129,8 @@ impl Tls {
         }
     }
 
-    /// Accepts a trusted certificate for any host name, as `verify-ca` does in PostgreSQL and MySQL.
+    /// Accepts a trusted certificate for any host name, as `verify-ca` does in PostgreSQL and
+    /// MySQL.
     #[doc(hidden)]
     pub fn any_host_name(mut self) -> Self {
         self.any_host_name = true;
@@ -146,7 +147,8 @@ impl Tls {
     ///
     /// # Errors
     ///
-    /// Fails without a crypto provider, or if the system's root certificates are needed and there are none.
+    /// Fails without a crypto provider, or if the system's root certificates are needed and there
+    /// are none.
     pub fn client_config(&self) -> Result<ClientConfig, InvalidSettings> {
         let mut config = match &self.trust {
             Trust::System if SYSTEM_ROOTS.store.is_empty() => {
@@ -182,7 +184,8 @@ impl Tls {
 /// What the checks of HTTP and of certificates need.
 #[cfg(feature = "http")]
 impl Tls {
-    /// A configuration that never resumes a session, which would prove nothing about the certificate.
+    /// A configuration that never resumes a session, which would prove nothing about the
+    /// certificate.
     pub(crate) fn probe_config(&self) -> std::io::Result<ClientConfig> {
         let mut config = self.client_config().map_err(std::io::Error::other)?;
         config.resumption = rustls::client::Resumption::disabled();
@@ -237,8 +240,8 @@ impl ClientCertificate {
     ///
     /// # Errors
     ///
-    /// Fails if the certificate or the key is malformed, or if they do not belong together. Also fails without a
-    /// [crypto provider](Tls).
+    /// Fails if the certificate or the key is malformed, or if they do not belong together. Also
+    /// fails without a [crypto provider](Tls).
     pub fn from_pem(
         certificate: impl AsRef<[u8]>,
         key: impl AsRef<[u8]>,
@@ -356,20 +359,23 @@ impl ServerCertVerifier for Verifier {
 }
 
 impl Verifier {
-    /// Whether the certificate is accepted unverified although webpki cannot parse it, as with X.509 v1.
+    /// Whether the certificate is accepted unverified although webpki cannot parse it, as with
+    /// X.509 v1.
     fn cannot_parse(&self, certificate: &CertificateDer<'_>) -> bool {
         self.roots.is_none() && ParsedCertificate::try_from(certificate).is_err()
     }
 }
 
-/// Makes the server prove that it has the key of a certificate of version 1. Channel binding relies on that.
+/// Makes the server prove that it has the key of a certificate of version 1. Channel binding relies
+/// on that.
 fn verify_with_key_alone(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     dss: &DigitallySignedStruct,
     algorithms: &WebPkiSupportedAlgorithms,
 ) -> Result<HandshakeSignatureValid, Error> {
-    // webpki reads version 1 only as a trust anchor, whose key lacks the header of its DER sequence.
+    // webpki reads version 1 only as a trust anchor, whose key lacks the header of its DER
+    // sequence.
     let anchor =
         webpki::anchor_from_trusted_cert(certificate).map_err(|_| CertificateError::BadEncoding)?;
     let key: &[u8] = &anchor.subject_public_key_info;

@@ -113,7 +113,8 @@ impl AdminRequest {
         })
     }
 
-    /// Returns the output, or the reason for the failure. Never retries, because the command may have run.
+    /// Returns the output, or the reason for the failure. Never retries, because the command may
+    /// have run.
     pub(crate) async fn send(self) -> Result<String, String> {
         let arguments = &self.options.arguments;
         let mut result = self.call(&self.name, arguments.clone().into()).await?;
@@ -133,7 +134,8 @@ impl AdminRequest {
         })
     }
 
-    /// Polls until `version` has passed its watch. Retries after an error, because the version may crash the member.
+    /// Polls until `version` has passed its watch. Retries after an error, because the version may
+    /// crash the member.
     async fn wait_for_verdict(&self, version: &Value, watch: Duration) -> Result<(), String> {
         let arguments = json!({"name": self.options.arguments.get("name"), "version": version});
         let deadline = clock::now() + watch + TIMEOUT;

@@ -18,7 +18,8 @@ const SERVING: i32 = 1;
 
 /// Checks the service that the path of `url` names.
 pub(crate) async fn check(client: &Client, url: &Url) -> io::Result<ProbeResult> {
-    // The request and the response have one field each. prost encodes a plain `String` or `i32` as such a message.
+    // The request and the response have one field each. prost encodes a plain `String` or `i32` as
+    // such a message.
     let service = url.path().trim_start_matches('/');
     let message = service.to_owned().encode_to_vec();
     let length = u32::try_from(message.len()).map_err(io::Error::other)?;

@@ -164,7 +164,8 @@ impl Client {
     }
 }
 
-/// A service rarely has a certificate for `localhost` or for its pod's address, so the kubelet verifies neither.
+/// A service rarely has a certificate for `localhost` or for its pod's address, so the kubelet
+/// verifies neither.
 fn is_localhost_or_ip(url: &Url) -> bool {
     // The URL parser has converted the name to lowercase.
     matches!(url.domain(), None | Some("localhost" | "localhost."))

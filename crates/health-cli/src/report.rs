@@ -1,5 +1,5 @@
-//! Parses health reports in `health-http`'s JSON formats. Other servers, such as Spring Boot, use some
-//! of these formats too.
+//! Parses health reports in `health-http`'s JSON formats. Other servers, such as Spring Boot, use
+//! some of these formats too.
 
 use serde_json::Value;
 
@@ -55,7 +55,8 @@ fn checks(report: &Value) -> Vec<RemoteCheck> {
 }
 
 impl RemoteCheck {
-    /// Parses a check. Nested checks are flattened, and named `NAME/CHECK` as in Spring Boot's paths.
+    /// Parses a check. Nested checks are flattened, and named `NAME/CHECK` as in Spring Boot's
+    /// paths.
     fn parse(name: &str, check: &Value) -> Vec<Self> {
         let mut nested = checks(check);
         if !nested.is_empty() {

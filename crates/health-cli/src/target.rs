@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use reqwest::Url;
 
-/// Used if a URL has no path and no query. `/` belongs to the application, which may answer 200 whatever its health.
+/// Used if a URL has no path and no query. `/` belongs to the application, which may answer 200
+/// whatever its health.
 const DEFAULT_PATH: &str = "/health";
 
 /// The health endpoint of a service.
@@ -20,7 +21,8 @@ pub(crate) enum Transport {
     Tcp,
     #[cfg(unix)]
     Unix(std::path::PathBuf),
-    /// The URL's path names a service of `grpc.health.v1.Health`. The empty name means the whole server.
+    /// The URL's path names a service of `grpc.health.v1.Health`. The empty name means the whole
+    /// server.
     Grpc,
 }
 
@@ -68,7 +70,8 @@ impl FromStr for ProbeTarget {
 }
 
 fn parse_url(text: &str) -> Result<Url, String> {
-    // As in `http://$HOST/health` with an empty variable. The URL parser would take `health` as the host.
+    // As in `http://$HOST/health` with an empty variable. The URL parser would take `health` as the
+    // host.
     if text.split('/').nth(2).is_none_or(str::is_empty) {
         return Err("invalid target: empty host".into());
     }

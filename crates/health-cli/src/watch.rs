@@ -1,4 +1,5 @@
-//! `health watch`: a live table of nodes, or a line for each change if the output is not a terminal.
+//! `health watch`: a live table of nodes, or a line for each change if the output is not a
+//! terminal.
 
 mod table;
 
@@ -105,7 +106,8 @@ async fn show(nodes: &[WatchedNode], is_terminal: bool) -> io::Result<()> {
                 None => (80, 24),
                 Some((Width(columns), Height(lines))) => (columns.into(), lines.into()),
             };
-            // Overwrites the previous frame line by line, because clearing the screen would flicker.
+            // Overwrites the previous frame line by line, because clearing the screen would
+            // flicker.
             let frame = table.draw(size, has_colors, now).join("\x1b[K\r\n");
             print(&format!("\x1b[H{frame}\x1b[K\x1b[J"))?;
         } else {

@@ -1,5 +1,5 @@
-//! Operator commands and the audit log. `chain` and `desired` are pure; `audit`, `commands` and `reconciler` call the
-//! store.
+//! Operator commands and the audit log. `chain` and `desired` are pure; `audit`, `commands` and
+//! `reconciler` call the store.
 
 pub(crate) mod audit;
 mod chain;

@@ -38,8 +38,8 @@ const MIN_AUDIT_KEY: usize = 16;
 
 /// A builder for a [`Cluster`] with custom options, created by [`Cluster::builder`].
 ///
-/// The member's name is the [node id](health_core::HealthBuilder::node_id). Setters never fail; [`join`](Self::join)
-/// reports the first invalid option.
+/// The member's name is the [node id](health_core::HealthBuilder::node_id). Setters never fail;
+/// [`join`](Self::join) reports the first invalid option.
 #[must_use = "call `join`"]
 pub struct ClusterBuilder {
     health: Health,
@@ -88,7 +88,8 @@ pub enum JoinError {
     /// The operating system cannot provide the random number that identifies this process.
     #[error("cannot get a random number from the operating system: {0}")]
     Random(io::Error),
-    /// The node already has a check or an extension named `cluster`, usually because it has already joined.
+    /// The node already has a check or an extension named `cluster`, usually because it has already
+    /// joined.
     #[error("cannot join the cluster: {0}")]
     Health(health_core::Error),
 }
@@ -105,18 +106,19 @@ impl From<health_core::Error> for JoinError {
 impl Cluster {
     /// Joins the cluster in `store` with the default options.
     ///
-    /// Call it once at startup, before the node serves its probes. [`ClusterBuilder::join`] describes what it waits
-    /// for. Cancel safe: a cancelled call does not join.
+    /// Call it once at startup, before the node serves its probes. [`ClusterBuilder::join`]
+    /// describes what it waits for. Cancel safe: a cancelled call does not join.
     ///
     /// # Errors
     ///
-    /// Fails if the node has already joined a cluster. An unavailable store is not an error; the `cluster` check
-    /// reports it.
+    /// Fails if the node has already joined a cluster. An unavailable store is not an error; the
+    /// `cluster` check reports it.
     pub async fn join(health: &Health, store: impl Store) -> Result<Self, JoinError> {
         Self::builder(health).join(store).await
     }
 
-    /// Returns a builder, for a member that needs other timings, a peer listener, a quorum or an audit key.
+    /// Returns a builder, for a member that needs other timings, a peer listener, a quorum or an
+    /// audit key.
     pub fn builder(health: &Health) -> ClusterBuilder {
         ClusterBuilder {
             health: health.clone(),
@@ -136,41 +138,48 @@ impl Cluster {
 }
 
 impl ClusterBuilder {
-    /// Sets the key of the audit log, so that the store keeps the latest 1,000 entries, chained by an HMAC.
+    /// Sets the key of the audit log, so that the store keeps the latest 1,000 entries, chained by
+    /// an HMAC.
     ///
-    /// Use it if operators send commands to the cluster. All members need the same key, of at least 16 bytes;
-    /// surrounding white space is ignored. Without a key, entries are only `tracing` events.
+    /// Use it if operators send commands to the cluster. All members need the same key, of at least
+    /// 16 bytes; surrounding white space is ignored. Without a key, entries are only `tracing`
+    /// events.
     ///
-    /// To rotate the key, call this with the old key and then with the new one. The last key signs new entries, and all
-    /// keys verify. `health audit verify` fails while the log has entries that were signed with any other key.
+    /// To rotate the key, call this with the old key and then with the new one. The last key signs
+    /// new entries, and all keys verify. `health audit verify` fails while the log has entries that
+    /// were signed with any other key.
     #[cfg(feature = "admin")]
     pub fn audit_key(mut self, key: impl AsRef<[u8]>) -> Self {
         self.audit_keys.push(key.as_ref().trim_ascii().to_vec());
         self
     }
 
-    /// Listens for the other members on `address`, such as `[::]:7800`. By default a member has no listener.
+    /// Listens for the other members on `address`, such as `[::]:7800`. By default a member has no
+    /// listener.
     ///
-    /// Use it if a check with a [budget](crate#readiness-budgets) can fail together with the store. While the store is
-    /// down, the members keep their budgets by querying each other. A member without a listener takes part in
-    /// everything else, but the others cannot see it during the outage.
+    /// Use it if a check with a [budget](crate#readiness-budgets) can fail together with the store.
+    /// While the store is down, the members keep their budgets by querying each other. A member
+    /// without a listener takes part in everything else, but the others cannot see it during the
+    /// outage.
     ///
-    /// Connections use mutual TLS. Each process generates a key, and publishes the fingerprint of its certificate in
-    /// the store. A process that has never reached the store therefore has no peers.
+    /// Connections use mutual TLS. Each process generates a key, and publishes the fingerprint of
+    /// its certificate in the store. A process that has never reached the store therefore has no
+    /// peers.
     ///
-    /// TLS uses the rustls crypto provider that the process has installed, or else the one selected by the `aws-lc-rs`
-    /// or `ring` feature. Without a provider, joining fails.
+    /// TLS uses the rustls crypto provider that the process has installed, or else the one selected
+    /// by the `aws-lc-rs` or `ring` feature. Without a provider, joining fails.
     #[cfg(feature = "peers")]
     pub fn listen_for_peers(mut self, address: impl Into<String>) -> Self {
         self.peers = Some(address.into());
         self
     }
 
-    /// Sets the `HOST:PORT` at which the other members reach the [peer listener](Self::listen_for_peers).
+    /// Sets the `HOST:PORT` at which the other members reach the
+    /// [peer listener](Self::listen_for_peers).
     ///
-    /// Use it behind NAT, or on a host with several interfaces. The default is the listener's address. If that is
-    /// `[::]` or `0.0.0.0`, the host is the `POD_IP` environment variable, or else the address of the first network
-    /// interface.
+    /// Use it behind NAT, or on a host with several interfaces. The default is the listener's
+    /// address. If that is `[::]` or `0.0.0.0`, the host is the `POD_IP` environment variable, or
+    /// else the address of the first network interface.
     #[cfg(feature = "peers")]
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.advertise = Some(address.into());
@@ -186,17 +195,20 @@ impl ClusterBuilder {
         self
     }
 
-    /// Lets this member lead only while a majority of the [size](Self::size) writes heartbeats to its store.
+    /// Lets this member lead only while a majority of the [size](Self::size) writes heartbeats to
+    /// its store.
     ///
-    /// Use it if the store can split into copies that each accept writes. It is off by default. A leader notices the
-    /// loss of its majority only after 5 [intervals](Self::interval), so writes still need the [epoch](Cluster::epoch).
+    /// Use it if the store can split into copies that each accept writes. It is off by default. A
+    /// leader notices the loss of its majority only after 5 [intervals](Self::interval), so writes
+    /// still need the [epoch](Cluster::epoch).
     pub fn require_quorum(mut self) -> Self {
         self.requires_quorum = true;
         self
     }
 
-    /// Degrades the `cluster` check on this member for as long as the leader does not have the [job](crate::Job)
-    /// called `name`. Use it in a process that relies on a job of other processes, such as a web server beside workers.
+    /// Degrades the `cluster` check on this member for as long as the leader does not have the
+    /// [job](crate::Job) called `name`. Use it in a process that relies on a job of other
+    /// processes, such as a web server beside workers.
     ///
     /// Without this option, a member reports a job only while a live member has it.
     pub fn expect_job(mut self, name: impl Into<String>) -> Self {
@@ -204,23 +216,26 @@ impl ClusterBuilder {
         self
     }
 
-    /// Sets how long a leader may act without renewing its lease, from 100 ms to an hour. The default is 15 s.
+    /// Sets how long a leader may act without renewing its lease, from 100 ms to an hour. The
+    /// default is 15 s.
     ///
-    /// Shorten it for a faster failover, because a crashed leader is replaced after about this time. Lengthen it for a
-    /// store that stalls, because a leader keeps its jobs through a stall of up to about half the lease.
+    /// Shorten it for a faster failover, because a crashed leader is replaced after about this
+    /// time. Lengthen it for a store that stalls, because a leader keeps its jobs through a stall
+    /// of up to about half the lease.
     ///
-    /// A shorter lease also causes more calls to the store: three idle members make about 8 a second by default, and 26
-    /// with a lease of 3 s.
+    /// A shorter lease also causes more calls to the store: three idle members make about 8 a
+    /// second by default, and 26 with a lease of 3 s.
     pub fn lease(mut self, lease: Duration) -> Self {
         self.lease = Some(lease);
         self
     }
 
-    /// Sets how often this member publishes its health, at most an hour. The store supplies the [default](Timings),
-    /// which is usually 2 s.
+    /// Sets how often this member publishes its health, at most an hour. The store supplies the
+    /// [default](Timings), which is usually 2 s.
     ///
-    /// Shorten it to notice failures sooner, or lengthen it to reduce the load on the store. A member counts as silent
-    /// after five intervals without a heartbeat. Members may have different intervals.
+    /// Shorten it to notice failures sooner, or lengthen it to reduce the load on the store. A
+    /// member counts as silent after five intervals without a heartbeat. Members may have different
+    /// intervals.
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = Some(interval);
         self
@@ -228,17 +243,19 @@ impl ClusterBuilder {
 
     /// Joins the cluster in `store`.
     ///
-    /// Call it before the node serves its probes. It waits for the first exchange of heartbeats, so that
-    /// [`members`](Cluster::members) is complete. Cancel safe: a cancelled call does not join.
+    /// Call it before the node serves its probes. It waits for the first exchange of heartbeats, so
+    /// that [`members`](Cluster::members) is complete. Cancel safe: a cancelled call does not join.
     ///
-    /// With the `admin` feature, it first restores the maintenance that an operator has set for this member's name. The
-    /// `cluster-join` check keeps the node unready meanwhile. If the store is still unreachable after 5
-    /// [intervals](Self::interval), the member joins anyway, and applies the maintenance when the store returns.
+    /// With the `admin` feature, it first restores the maintenance that an operator has set for
+    /// this member's name. The `cluster-join` check keeps the node unready meanwhile. If the store
+    /// is still unreachable after 5 [intervals](Self::interval), the member joins anyway, and
+    /// applies the maintenance when the store returns.
     ///
     /// # Errors
     ///
-    /// Fails if an option is invalid, the peer listener cannot start, or the node has already joined. An unavailable
-    /// store is not an error: each call times out after an interval, and the `cluster` check reports the cause.
+    /// Fails if an option is invalid, the peer listener cannot start, or the node has already
+    /// joined. An unavailable store is not an error: each call times out after an interval, and the
+    /// `cluster` check reports the cause.
     pub async fn join(self, store: impl Store) -> Result<Cluster, JoinError> {
         #[cfg(feature = "admin")]
         if let Some(key) = self.audit_keys.iter().find(|key| key.len() < MIN_AUDIT_KEY) {
@@ -278,7 +295,8 @@ impl ClusterBuilder {
         Ok(cluster)
     }
 
-    /// Creates the handle and the driver. The arguments are everything that the simulation replaces.
+    /// Creates the handle and the driver. The arguments are everything that the simulation
+    /// replaces.
     pub(crate) fn assemble(
         self,
         store: impl Store,
@@ -355,7 +373,8 @@ impl ClusterBuilder {
         Ok((Cluster { health, shared }, driver))
     }
 
-    /// Binds the peer listener, if there is one. Also returns its advertised address and its fingerprint.
+    /// Binds the peer listener, if there is one. Also returns its advertised address and its
+    /// fingerprint.
     #[cfg(feature = "peers")]
     async fn listen(
         &self,

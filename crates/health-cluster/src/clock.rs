@@ -40,8 +40,8 @@ impl Clock {
         }
     }
 
-    /// Unix time in milliseconds. No lease depends on it. It follows a paused runtime, so that all members in a test
-    /// agree on it.
+    /// Unix time in milliseconds. No lease depends on it. It follows a paused runtime, so that all
+    /// members in a test agree on it.
     pub(crate) fn unix_ms(&self) -> u64 {
         let time = match self.simulated_rate {
             Some(_) => self.now(),

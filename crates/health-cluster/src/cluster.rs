@@ -17,13 +17,14 @@ use crate::shared::{ClusterState, Shared};
 
 /// A handle to this node's membership in a cluster.
 ///
-/// Use it to run jobs on the leader and to see the other members. It is cheap to clone, and all clones refer to the
-/// same member. The node takes part from [`Health::start`] until it stops or [leaves](Self::leave), even if every
-/// handle is dropped. When the node begins to shut down, another member takes over.
+/// Use it to run jobs on the leader and to see the other members. It is cheap to clone, and all
+/// clones refer to the same member. The node takes part from [`Health::start`] until it stops or
+/// [leaves](Self::leave), even if every handle is dropped. When the node begins to shut down,
+/// another member takes over.
 ///
-/// Joining registers the non-critical `cluster` check. The check is unhealthy while the store is unavailable or there
-/// is no leader. It is degraded while a peer is unreachable, while the leader keeps changing, and while a job is
-/// failing, delays a handover or is missing on the leader.
+/// Joining registers the non-critical `cluster` check. The check is unhealthy while the store is
+/// unavailable or there is no leader. It is degraded while a peer is unreachable, while the leader
+/// keeps changing, and while a job is failing, delays a handover or is missing on the leader.
 ///
 /// # Examples
 ///
@@ -44,8 +45,8 @@ pub struct Cluster {
 impl Cluster {
     /// Runs `job` in the background whenever this member is the leader. Returns at once.
     ///
-    /// Call it on every replica for work that only one of them should do. The job waits until the node's startup tasks
-    /// have succeeded, and its failure never exits the process.
+    /// Call it on every replica for work that only one of them should do. The job waits until the
+    /// node's startup tasks have succeeded, and its failure never exits the process.
     ///
     /// | event | effect |
     /// |---|---|
@@ -54,18 +55,19 @@ impl Cluster {
     /// | the job fails | The `cluster` check is degraded on all members. The member keeps leading. |
     /// | the job cannot be dropped for a lease, because it blocks its thread | The member steps down. |
     ///
-    /// `health-shutdown` asks the job to stop at the signal, and awaits it in the `StopServices` phase, as far as its
-    /// deadline allows. If the job has to be dropped, the exit code is 71. [`Health::stop`] alone waits 3 s.
+    /// `health-shutdown` asks the job to stop at the signal, and awaits it in the `StopServices`
+    /// phase, as far as its deadline allows. If the job has to be dropped, the exit code is 71.
+    /// [`Health::stop`] alone waits 3 s.
     ///
     /// # Which member leads
     ///
-    /// One member runs all jobs. A member with a job is preferred, then a ready one, then the one with the most jobs.
-    /// The leader hands over to such a member; if a failing check is the only reason, it waits for a lease first. An
-    /// unready member takes a lease that has been vacant for two lease periods, even if it is stuck in its startup
-    /// and so runs no job.
+    /// One member runs all jobs. A member with a job is preferred, then a ready one, then the one
+    /// with the most jobs. The leader hands over to such a member; if a failing check is the only
+    /// reason, it waits for a lease first. An unready member takes a lease that has been vacant for
+    /// two lease periods, even if it is stuck in its startup and so runs no job.
     ///
-    /// The `cluster` check is degraded while the leader lacks a job that a live member has, or that this member
-    /// [expects](crate::ClusterBuilder::expect_job).
+    /// The `cluster` check is degraded while the leader lacks a job that a live member has, or that
+    /// this member [expects](crate::ClusterBuilder::expect_job).
     ///
     /// # Errors
     ///
@@ -113,41 +115,46 @@ impl Cluster {
 
     /// Returns whether this member is the leader at this moment, by its own clock.
     ///
-    /// The lease can be lost right afterwards, so use this for display, and [`spawn_job`](Self::spawn_job) for work.
+    /// The lease can be lost right afterwards, so use this for display, and
+    /// [`spawn_job`](Self::spawn_job) for work.
     pub fn is_leader(&self) -> bool {
         self.epoch().is_some()
     }
 
     /// Returns the current epoch if this member is the leader, and `None` otherwise.
     ///
-    /// Each new leader gets a higher epoch. Pass it along with each write as a [fencing
-    /// token](crate#what-a-lease-does-not-guarantee), so that the database can refuse the writes of former leaders.
+    /// Each new leader gets a higher epoch. Pass it along with each write as a
+    /// [fencing token](crate#what-a-lease-does-not-guarantee), so that the database can refuse the
+    /// writes of former leaders.
     pub fn epoch(&self) -> Option<u64> {
         self.shared.leadership.epoch()
     }
 
-    /// Returns a receiver that holds the [epoch](Self::epoch) while this member is the leader, and `None` otherwise.
+    /// Returns a receiver that holds the [epoch](Self::epoch) while this member is the leader, and
+    /// `None` otherwise.
     ///
-    /// Use it to wait for an election. It may report the end of a term a moment late, whereas [`epoch`](Self::epoch) is
-    /// exact. The channel closes when the member has left.
+    /// Use it to wait for an election. It may report the end of a term a moment late, whereas
+    /// [`epoch`](Self::epoch) is exact. The channel closes when the member has left.
     pub fn watch_leadership(&self) -> watch::Receiver<Option<u64>> {
         self.shared.leadership.watch()
     }
 
-    /// Hands the leadership over to another member, for example before this one does expensive work. Returns at once.
+    /// Hands the leadership over to another member, for example before this one does expensive
+    /// work. Returns at once.
     ///
-    /// The member asks its jobs to stop, and releases the lease when they have returned. It is not elected again for
-    /// the duration of one lease.
+    /// The member asks its jobs to stop, and releases the lease when they have returned. It is not
+    /// elected again for the duration of one lease.
     pub fn step_down(&self) {
         self.shared.leadership.step_down(StopCause::Planned);
     }
 
-    /// Leaves the cluster: asks the jobs to stop, hands over, and removes this member from the list of members. The
-    /// `cluster` check is unregistered.
+    /// Leaves the cluster: asks the jobs to stop, hands over, and removes this member from the list
+    /// of members. The `cluster` check is unregistered.
     ///
-    /// It waits for each job to return, at most for the job's timeout, and then for at most one lease. Use it if the
-    /// node is to keep running, or before [`Health::stop`], which also leaves but cancels a running round after 3 s. A
-    /// graceful shutdown needs no such call: it waits for the jobs as far as its deadline allows, and then leaves.
+    /// It waits for each job to return, at most for the job's timeout, and then for at most one
+    /// lease. Use it if the node is to keep running, or before [`Health::stop`], which also leaves
+    /// but cancels a running round after 3 s. A graceful shutdown needs no such call: it waits for
+    /// the jobs as far as its deadline allows, and then leaves.
     ///
     /// Cancel safe: the member still leaves.
     pub async fn leave(&self) {
@@ -156,27 +163,32 @@ impl Cluster {
 
     /// Returns all members including this one, sorted by name. It does not query the store.
     ///
-    /// A member that has crashed is `unknown` and not ready. It stays in the list for 10 minutes, or until it restarts.
+    /// A member that has crashed is `unknown` and not ready. It stays in the list for 10 minutes,
+    /// or until it restarts.
     pub fn members(&self) -> Vec<Member> {
         self.state().members
     }
 
-    /// Subscribes to joins, departures and changes of the leader, for example to rebalance work among the members.
+    /// Subscribes to joins, departures and changes of the leader, for example to rebalance work
+    /// among the members.
     ///
-    /// This member observes the changes once per [interval](crate::ClusterBuilder::interval). A receiver that falls 256
-    /// events behind gets `Lagged`, and can catch up with [`state`](Self::state).
+    /// This member observes the changes once per [interval](crate::ClusterBuilder::interval). A
+    /// receiver that falls 256 events behind gets `Lagged`, and can catch up with
+    /// [`state`](Self::state).
     pub fn subscribe(&self) -> broadcast::Receiver<ClusterEvent> {
         self.shared.events.subscribe()
     }
 
-    /// Publishes the `hash` of the whole application state at `height`, such as the number of entries in a ledger.
+    /// Publishes the `hash` of the whole application state at `height`, such as the number of
+    /// entries in a ledger.
     ///
-    /// Use it to detect that the members' copies of a state have diverged. Different hashes at one height are an
-    /// [incident](crate::Incident::DIGEST) until the members agree again.
+    /// Use it to detect that the members' copies of a state have diverged. Different hashes at one
+    /// height are an [incident](crate::Incident::DIGEST) until the members agree again.
     ///
-    /// Call it at the same heights on all members, for example after each entry; it does no I/O. A member that lags is
-    /// compared too: at its own height if that is within 1,024 digests, and otherwise at an earlier checkpoint. After a
-    /// rollback, a lower height replaces the greater ones.
+    /// Call it at the same heights on all members, for example after each entry; it does no I/O. A
+    /// member that lags is compared too: at its own height if that is within 1,024 digests, and
+    /// otherwise at an earlier checkpoint. After a rollback, a lower height replaces the greater
+    /// ones.
     pub fn set_digest(&self, height: u64, hash: impl AsRef<[u8]>) {
         let hash = hash.as_ref();
         self.shared.lock().digests.record(height, hash);
@@ -194,10 +206,11 @@ impl Cluster {
         });
     }
 
-    /// Returns a snapshot of the cluster as this member sees it: the leader, the members and the incidents.
+    /// Returns a snapshot of the cluster as this member sees it: the leader, the members and the
+    /// incidents.
     ///
-    /// It does not query the store. `health-http` serves the same snapshot at `/health/cluster`, where a member's `jobs`
-    /// and `config` are lists of objects with a `name`.
+    /// It does not query the store. `health-http` serves the same snapshot at `/health/cluster`,
+    /// where a member's `jobs` and `config` are lists of objects with a `name`.
     pub fn state(&self) -> ClusterState {
         self.shared.cluster_state()
     }

@@ -1,7 +1,7 @@
 //! Shared configuration.
 //!
-//! Each document is one record of the store. Heartbeats carry its revision and the votes, so a quiet cluster never
-//! reads the record.
+//! Each document is one record of the store. Heartbeats carry its revision and the votes, so a
+//! quiet cluster never reads the record.
 
 mod bake;
 pub(crate) mod commands;
@@ -19,38 +19,46 @@ use subscriber::Subscriber;
 use validator::{Validator, on_thread};
 
 impl Cluster {
-    /// Registers the shared JSON document called `name`, and returns a receiver of its active version.
+    /// Registers the shared JSON document called `name`, and returns a receiver of its active
+    /// version.
     ///
-    /// Use it for settings that operators change at run time on all replicas. The value is `T::default()` until an
-    /// operator sets one with `health config set`.
+    /// Use it for settings that operators change at run time on all replicas. The value is
+    /// `T::default()` until an operator sets one with `health config set`.
     ///
-    /// A change becomes active only if `validate` accepts it on every live member that uses the document. It runs on a
-    /// dedicated thread. A panic is a refusal, and so is a call that takes more than 2 s.
+    /// A change becomes active only if `validate` accepts it on every live member that uses the
+    /// document. It runs on a dedicated thread. A panic is a refusal, and so is a call that takes
+    /// more than 2 s.
     ///
-    /// - **The decision is atomic:** one write activates or aborts a change, and versions never go back.
-    /// - **The effect is not simultaneous:** for a few intervals, members use different versions. A member that is
-    ///   cut off from the store keeps its last value, and may skip versions.
-    /// - **Do not put secrets in a document:** the store holds it in plain text, and every viewer can read it.
+    /// - **The decision is atomic:** one write activates or aborts a change, and versions never go
+    ///   back.
+    /// - **The effect is not simultaneous:** for a few intervals, members use different versions. A
+    ///   member that is cut off from the store keeps its last value, and may skip versions.
+    /// - **Do not put secrets in a document:** the store holds it in plain text, and every viewer
+    ///   can read it.
     ///
     /// # At startup
     ///
-    /// This function reads the active version before it returns. The receiver holds `None`, and **the node is not
-    /// ready**, while
+    /// This function reads the active version before it returns. The receiver holds `None`, and
+    /// **the node is not ready**, while
     ///
     /// - the store is unavailable,
     /// - this member cannot parse the active version, or `validate` refuses it, or
-    /// - the version is watched and may have crashed the other members, or the store has just lost it.
+    /// - the version is watched and may have crashed the other members, or the store has just lost
+    ///   it.
     ///
-    /// The `config:NAME` check gives the cause. It fails neither the startup probe nor liveness, and starts no
-    /// shutdown. The member still votes and can lead, so an operator can set a version that it accepts.
+    /// The `config:NAME` check gives the cause. It fails neither the startup probe nor liveness,
+    /// and starts no shutdown. The member still votes and can lead, so an operator can set a
+    /// version that it accepts.
     ///
-    /// The receiver never returns to `None`. A member that cannot accept a later version keeps its value, and is degraded.
+    /// The receiver never returns to `None`. A member that cannot accept a later version keeps its
+    /// value, and is degraded.
     ///
     /// Cancel safe: a cancelled call does not register the document.
     ///
     /// # Errors
     ///
-    /// Fails if this member has already registered the document, or if `config:NAME` is not a valid name for a check.
+    /// Fails if this member has already registered the document, or if `config:NAME` is not a valid
+    /// name for a check.
     ///
     /// # Examples
     ///

@@ -56,7 +56,8 @@ impl Driver {
             _ = others => {}
         }
 
-        // Only a member that leaves gets here. If its task dies instead, the dropped reporter fails the check.
+        // Only a member that leaves gets here. If its task dies instead, the dropped reporter fails
+        // the check.
         if let Some(health) = shared.health.upgrade() {
             let _ = health.unregister(NAME);
         }
@@ -129,7 +130,8 @@ async fn exchange_with_store(shared: &Shared, budgets: &Budgets<'_>, mut heartbe
     }
 }
 
-/// Exchanges heartbeats with a sample of the peers while the store fails, and with one peer now and then otherwise.
+/// Exchanges heartbeats with a sample of the peers while the store fails, and with one peer now and
+/// then otherwise.
 async fn exchange_with_peers(
     shared: &Shared,
     budgets: &Budgets<'_>,

@@ -13,7 +13,8 @@ use serde_json::Value;
 use crate::sections;
 use crate::shared::{ClusterState, Shared};
 
-/// `Health::stop` waits 5 s for an extension. The jobs get a part of that, and the rest is for releasing the lease.
+/// `Health::stop` waits 5 s for an extension. The jobs get a part of that, and the rest is for
+/// releasing the lease.
 const STOP_JOBS_WITHIN: Duration = Duration::from_secs(3);
 
 pub(crate) struct ClusterExtension(pub(crate) Arc<Shared>);
@@ -72,8 +73,8 @@ impl Extension for ClusterExtension {
     }
 }
 
-/// Converts objects by name into a list of objects with a `name`. Redaction would take a key such as `refresh-tokens`
-/// for that of a secret, and mask the whole entry.
+/// Converts objects by name into a list of objects with a `name`. Redaction would take a key such
+/// as `refresh-tokens` for that of a secret, and mask the whole entry.
 fn into_list(by_name: Value) -> Option<Value> {
     let Value::Object(by_name) = by_name else {
         return None;

@@ -1,15 +1,20 @@
-//! Lets the replicas of a service elect a leader, share their health, and avoid becoming unready all at once.
+//! Lets the replicas of a service elect a leader, share their health, and avoid becoming unready
+//! all at once.
 //!
-//! The replicas, or *members*, coordinate through a *store*: a database that the service already has, or Kubernetes
-//! Leases. So there is no extra server to operate. The stores are in `health-postgres`, `health-etcd`, `health-sqlite`
-//! and `health-kubernetes`. The SQLite store needs a separate file.
+//! The replicas, or *members*, coordinate through a *store*: a database that the service already
+//! has, or Kubernetes Leases. So there is no extra server to operate. The stores are in
+//! `health-postgres`, `health-etcd`, `health-sqlite` and `health-kubernetes`. The SQLite store
+//! needs a separate file.
 //!
-//! - [`Cluster::spawn_job`] runs a [`Job`], such as a daily import, on one member. If that member crashes, another takes
-//!   over when its lease expires, after about 15 s. If it shuts down, another takes over within 500 ms of the job's
-//!   return. On Kubernetes Leases, these times are about 17 s and 2 s.
-//! - [`Cluster::members`] tells each member which others are running, whether they are ready, and which checks they fail.
-//! - A [`Budget`] limits how many members a failing check can make unready. A member that loses its database
-//!   stops receiving traffic. If all of them lose it, they stay ready, because the traffic has nowhere better to go.
+//! - [`Cluster::spawn_job`] runs a [`Job`], such as a daily import, on one member. If that member
+//!   crashes, another takes over when its lease expires, after about 15 s. If it shuts down,
+//!   another takes over within 500 ms of the job's return. On Kubernetes Leases, these times are
+//!   about 17 s and 2 s.
+//! - [`Cluster::members`] tells each member which others are running, whether they are ready, and
+//!   which checks they fail.
+//! - A [`Budget`] limits how many members a failing check can make unready. A member that loses its
+//!   database stops receiving traffic. If all of them lose it, they stay ready, because the traffic
+//!   has nowhere better to go.
 //!
 //! ```
 //! use std::time::Duration;
@@ -32,17 +37,20 @@
 //!
 //! # What a lease does not guarantee
 //!
-//! **A lease does not guarantee mutual exclusion.** A leader stops before its lease expires, but a request that it has
-//! already sent may arrive after another member has taken over. Work that blocks its thread cannot be stopped either.
-//! For this reason, each new leader gets a higher [epoch](Cluster::epoch). Use it as a fencing token: store it with the
-//! data, and reject writes with a lower one. The column must be a `bigint`, since epochs start at Unix time in milliseconds.
+//! **A lease does not guarantee mutual exclusion.** A leader stops before its lease expires, but a
+//! request that it has already sent may arrive after another member has taken over. Work that
+//! blocks its thread cannot be stopped either. For this reason, each new leader gets a higher
+//! [epoch](Cluster::epoch). Use it as a fencing token: store it with the data, and reject writes
+//! with a lower one. The column must be a `bigint`, since epochs start at Unix time in
+//! milliseconds.
 //!
 //! ```sql
 //! UPDATE report SET total = $1, epoch = $2 WHERE id = $3 AND epoch <= $2
 //! ```
 //!
-//! If the leader's machine dies during a transaction, its locks remain and block the next leader. So have the database
-//! time out transactions and lock waits sooner than the job's timeout. In PostgreSQL:
+//! If the leader's machine dies during a transaction, its locks remain and block the next leader.
+//! So have the database time out transactions and lock waits sooner than the job's timeout. In
+//! PostgreSQL:
 //!
 //! ```sql
 //! BEGIN;
@@ -51,20 +59,23 @@
 //! SET LOCAL statement_timeout = '10s';
 //! ```
 //!
-//! If a job must never run twice and cannot be fenced, use a database transaction or lock instead. To elect a leader
-//! among servers that store their own data, use a consensus protocol such as Raft.
+//! If a job must never run twice and cannot be fenced, use a database transaction or lock instead.
+//! To elect a leader among servers that store their own data, use a consensus protocol such as
+//! Raft.
 //!
-//! In rare cases an epoch can repeat or decrease: no running member remembers the latest one, and either the clock was
-//! set back or a restore or failover brought back an older record. If the fence then rejects every write, delete the
-//! `leader` record from the store to get a new epoch from the clock.
+//! In rare cases an epoch can repeat or decrease: no running member remembers the latest one, and
+//! either the clock was set back or a restore or failover brought back an older record. If the
+//! fence then rejects every write, delete the `leader` record from the store to get a new epoch
+//! from the clock.
 //!
 //! # Readiness budgets
 //!
-//! With a [`Budget`], a critical check makes this node unready only if at most that share of the members fails the same
-//! check. The share is rounded up, to at most all members but one. It can happen that no member is ready while the
-//! others start.
+//! With a [`Budget`], a critical check makes this node unready only if at most that share of the
+//! members fails the same check. The share is rounded up, to at most all members but one. It can
+//! happen that no member is ready while the others start.
 //!
-//! Register the check and its budget on every member, because a budget also counts the members without that check.
+//! Register the check and its budget on every member, because a budget also counts the members
+//! without that check.
 //!
 //! ```
 //! use health_cluster::Budget;
@@ -75,34 +86,38 @@
 //! # Ok(()) }
 //! ```
 //!
-//! When the check fails, the member publishes the failure and waits while the others run the same check. That takes 1.5
-//! [intervals](ClusterBuilder::interval), and half a lease more in a cluster of 8 or more. If more members are
-//! unavailable than the budget allows, all stay ready, and unready ones become ready again. Members in maintenance
-//! count as unavailable. So does a silent member that was last seen unready, for 10 minutes.
+//! When the check fails, the member publishes the failure and waits while the others run the same
+//! check. That takes 1.5 [intervals](ClusterBuilder::interval), and half a lease more in a cluster
+//! of 8 or more. If more members are unavailable than the budget allows, all stay ready, and
+//! unready ones become ready again. Members in maintenance count as unavailable. So does a silent
+//! member that was last seen unready, for 10 minutes.
 //!
-//! - A member on which the check has never passed is unready. So a faulty deployment does not replace the members that
-//!   work.
+//! - A member on which the check has never passed is unready. So a faulty deployment does not
+//!   replace the members that work.
 //! - A member that sees neither the store nor a peer (`peers` feature) keeps its last decision.
 //! - Join the cluster first: without one, `register` fails for a check with a budget.
 //!
-//! **Guarantee:** among members that have reached the store or each other for 5 intervals and a lease, the check keeps
-//! at most the budget unready. Members that are cut off, or on which the check has never passed, come in addition.
+//! **Guarantee:** among members that have reached the store or each other for 5 intervals and a
+//! lease, the check keeps at most the budget unready. Members that are cut off, or on which the
+//! check has never passed, come in addition.
 //!
-//! Without the store, a member queries 12 peers. In a larger cluster the budget then applies to each such sample of 13,
-//! rounded up: 0.3 allows 4 of 13, and 0.01 allows 1 of 13. Near the limit, some failing members stay ready.
+//! Without the store, a member queries 12 peers. In a larger cluster the budget then applies to
+//! each such sample of 13, rounded up: 0.3 allows 4 of 13, and 0.01 allows 1 of 13. Near the limit,
+//! some failing members stay ready.
 //!
 //! # While the store is down
 //!
-//! The leader stops its jobs before its lease expires, and no other member takes over until the store is back. The
-//! `cluster` check fails, which degrades the nodes but leaves them ready.
+//! The leader stops its jobs before its lease expires, and no other member takes over until the
+//! store is back. The `cluster` check fails, which degrades the nodes but leaves them ready.
 //!
 //! # Restarts
 //!
-//! If `health-shutdown`'s `CriticalPolicy` restarts failing nodes, the members take turns. Usually one restarts at a
-//! time, or as many as the budget of the failing check allows. The next may restart once the previous one has recovered
-//! or been replaced, or after 5 minutes. A member that the check has kept unready since its start serves no traffic, so
-//! it does not wait. While the store is down, members restart in the order of their names, and only if they can reach a
-//! peer. Two members can restart together just after a third has returned.
+//! If `health-shutdown`'s `CriticalPolicy` restarts failing nodes, the members take turns. Usually
+//! one restarts at a time, or as many as the budget of the failing check allows. The next may
+//! restart once the previous one has recovered or been replaced, or after 5 minutes. A member that
+//! the check has kept unready since its start serves no traffic, so it does not wait. While the
+//! store is down, members restart in the order of their names, and only if they can reach a peer.
+//! Two members can restart together just after a third has returned.
 //!
 //! # Metrics
 //!
@@ -123,16 +138,20 @@
 //!
 //! # Features
 //!
-//! - `admin` adds cluster commands to `health-http`'s admin service, and an audit log (`ClusterBuilder::audit_key`).
-//! - `config` adds `Cluster::register_config`, for configuration documents that all members validate and share.
-//! - `dns` and `mdns` add `DnsSrv` and `Mdns`, which discover members through SRV records or multicast DNS.
-//! - `peers` adds `ClusterBuilder::listen_for_peers`, so that members can query each other over mutual TLS while the
-//!   store is down. It needs a crypto provider: `ring` or `aws-lc-rs`, whichever the service has.
-//! - `recovery` adds `Cluster::register_recovery`, which runs recovery actions, and `Cluster::serve_agent`, which gives
-//!   HAProxy a weight for each member.
+//! - `admin` adds cluster commands to `health-http`'s admin service, and an audit log
+//!   (`ClusterBuilder::audit_key`).
+//! - `config` adds `Cluster::register_config`, for configuration documents that all members
+//!   validate and share.
+//! - `dns` and `mdns` add `DnsSrv` and `Mdns`, which discover members through SRV records or
+//!   multicast DNS.
+//! - `peers` adds `ClusterBuilder::listen_for_peers`, so that members can query each other over
+//!   mutual TLS while the store is down. It needs a crypto provider: `ring` or `aws-lc-rs`,
+//!   whichever the service has.
+//! - `recovery` adds `Cluster::register_recovery`, which runs recovery actions, and
+//!   `Cluster::serve_agent`, which gives HAProxy a weight for each member.
 //!
-//! `admin`, `config` and `recovery` are **experimental**: their API and their records in the store may change in any
-//! minor release.
+//! `admin`, `config` and `recovery` are **experimental**: their API and their records in the store
+//! may change in any minor release.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "admin")]

@@ -32,10 +32,12 @@ use crate::membership::transport::Responder;
 use crate::store::client::StoreClient;
 use crate::store::{StoreError, Timings};
 
-/// A job that the leader lacks is reported after a lease and this many intervals. A handover takes less.
+/// A job that the leader lacks is reported after a lease and this many intervals. A handover takes
+/// less.
 const HANDOVER_INTERVALS: u32 = 5;
 
-/// A snapshot of the cluster as one member sees it, returned by [`Cluster::state`](crate::Cluster::state).
+/// A snapshot of the cluster as one member sees it, returned by
+/// [`Cluster::state`](crate::Cluster::state).
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct ClusterState {
@@ -103,9 +105,11 @@ pub(crate) struct State {
     pub(crate) source: Option<Source>,
     /// Why the last exchange of heartbeats with the store failed.
     pub(crate) store_failure: Option<StoreFailure>,
-    /// Why the store refuses to delete the records of members that are gone, while this member leads.
+    /// Why the store refuses to delete the records of members that are gone, while this member
+    /// leads.
     pub(crate) delete_refusal: Option<String>,
-    /// The faults in the present reason of the `cluster` check, if that changed the status and is therefore in the log.
+    /// The faults in the present reason of the `cluster` check, if that changed the status and is
+    /// therefore in the log.
     pub(crate) logged_faults: Vec<&'static str>,
     /// Whether the store may hold a reservation for a restart of this member.
     pub(crate) may_be_restarting: bool,
@@ -269,7 +273,8 @@ impl Shared {
         }
     }
 
-    /// Adds `error` to a series of failures. A refusal is reported at once, any other failure after a lease.
+    /// Adds `error` to a series of failures. A refusal is reported at once, any other failure after
+    /// a lease.
     pub(crate) fn store_failure(
         &self,
         before: Option<&StoreFailure>,

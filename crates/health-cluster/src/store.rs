@@ -12,12 +12,14 @@ use health_core::BoxError;
 use health_core::integration::debug_as_sentence;
 use thiserror::Error;
 
-/// The keys that a cluster uses. Our own stores treat some of them specially; they are outside semver.
+/// The keys that a cluster uses. Our own stores treat some of them specially; they are outside
+/// semver.
 #[doc(hidden)]
 pub mod keys {
     /// The lease of the leader. Its JSON has `leader.name`, `epoch` and `lease_ms`.
     pub const LEADER: &str = "leader";
-    /// The prefix of the heartbeats, followed by `NAME/INCARNATION`. A store need not write them durably.
+    /// The prefix of the heartbeats, followed by `NAME/INCARNATION`. A store need not write them
+    /// durably.
     pub const MEMBERS: &str = "member/";
     /// The leader's summary of all heartbeats: about 400 bytes for each member.
     pub const SUMMARY: &str = "summary";
@@ -31,7 +33,8 @@ pub mod keys {
     ///
     /// **Experimental**, like the `admin` feature: it may change in any minor release.
     pub const DESIRED: &str = "desired";
-    /// The prefix of the shared configuration, followed by `NAME`, or by `NAME/SLOT` for former versions.
+    /// The prefix of the shared configuration, followed by `NAME`, or by `NAME/SLOT` for former
+    /// versions.
     ///
     /// **Experimental**, like the `config` feature: it may change in any minor release.
     pub const CONFIG: &str = "config/";
@@ -57,8 +60,8 @@ pub struct Record {
 
 /// An opaque identifier of one write of a record, which only the [`Store`] interprets.
 ///
-/// A write that changes the value must get a version that the key has never had, even if the record was deleted
-/// meanwhile. A write of the same value may keep the version.
+/// A write that changes the value must get a version that the key has never had, even if the record
+/// was deleted meanwhile. A write of the same value may keep the version.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version(String);
 
@@ -76,7 +79,8 @@ impl Version {
 
 /// The error returned by a call to a [`Store`].
 ///
-/// The `cluster` check shows the error's text, so keep credentials out of it. Its sources appear only in the log.
+/// The `cluster` check shows the error's text, so keep credentials out of it. Its sources appear
+/// only in the log.
 #[derive(Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -86,8 +90,8 @@ pub enum StoreError {
     /// The store cannot be reached, or the response was lost. A write may have been applied.
     #[error(transparent)]
     Unavailable(BoxError),
-    /// The call will fail until an operator acts, as with a wrong password or a missing permission. The member
-    /// backs off.
+    /// The call will fail until an operator acts, as with a wrong password or a missing permission.
+    /// The member backs off.
     #[error(transparent)]
     Refused(BoxError),
 }
@@ -100,12 +104,13 @@ debug_as_sentence!(StoreError);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Timings {
-    /// The default of [`ClusterBuilder::lease`](crate::ClusterBuilder::lease). It is 15 s, as in client-go.
+    /// The default of [`ClusterBuilder::lease`](crate::ClusterBuilder::lease). It is 15 s, as in
+    /// client-go.
     pub lease: Duration,
     /// The default of [`ClusterBuilder::interval`](crate::ClusterBuilder::interval). It is 2 s.
     pub interval: Duration,
-    /// The shortest time between two reads of the lease by members that are waiting for a handover. The default is 40
-    /// ms. The reads are also at least 1/64 of the lease apart.
+    /// The shortest time between two reads of the lease by members that are waiting for a handover.
+    /// The default is 40 ms. The reads are also at least 1/64 of the lease apart.
     pub min_read_interval: Duration,
 }
 
@@ -121,12 +126,13 @@ impl Default for Timings {
 
 /// A database through which the members of a cluster coordinate.
 ///
-/// Implement it with [`async_trait`](macro@crate::async_trait) for a database that has no ready-made store. The
-/// database must provide linearizable reads and compare-and-set. Each cluster needs a separate set of keys, so a store
-/// usually takes the name of its cluster.
+/// Implement it with [`async_trait`](macro@crate::async_trait) for a database that has no
+/// ready-made store. The database must provide linearizable reads and compare-and-set. Each cluster
+/// needs a separate set of keys, so a store usually takes the name of its cluster.
 ///
-/// A member makes a few calls concurrently. It drops a call at its timeout, which can be as short as a quarter of the
-/// lease. A dropped call may have been applied, and must not keep resources of the server.
+/// A member makes a few calls concurrently. It drops a call at its timeout, which can be as short
+/// as a quarter of the lease. A dropped call may have been applied, and must not keep resources of
+/// the server.
 ///
 /// Records must not expire: members judge by their own clocks whether a record still changes.
 #[async_trait]
@@ -135,24 +141,28 @@ pub trait Store: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Return [`StoreError::Unavailable`] if a retry may succeed, and [`StoreError::Refused`] if an operator must act.
+    /// Return [`StoreError::Unavailable`] if a retry may succeed, and [`StoreError::Refused`] if an
+    /// operator must act.
     async fn get(&self, key: &str) -> Result<Option<Record>, StoreError>;
 
-    /// Reads the records whose keys begin with `prefix`, as they were at one moment during the call. A cluster only
-    /// uses prefixes that end with `/`.
+    /// Reads the records whose keys begin with `prefix`, as they were at one moment during the
+    /// call. A cluster only uses prefixes that end with `/`.
     ///
     /// # Errors
     ///
-    /// Return [`StoreError::Unavailable`] if a retry may succeed, and [`StoreError::Refused`] if an operator must act.
+    /// Return [`StoreError::Unavailable`] if a retry may succeed, and [`StoreError::Refused`] if an
+    /// operator must act.
     async fn list(&self, prefix: &str) -> Result<Records, StoreError>;
 
-    /// Writes `value` if the record of `key` has the `expected` version, and returns the new version.
+    /// Writes `value` if the record of `key` has the `expected` version, and returns the new
+    /// version.
     ///
     /// If `expected` is `None`, the record must not exist.
     ///
     /// # Errors
     ///
-    /// Return [`StoreError::Conflict`] if the version differs. Other errors are the same as for [`get`](Self::get).
+    /// Return [`StoreError::Conflict`] if the version differs. Other errors are the same as for
+    /// [`get`](Self::get).
     async fn put(
         &self,
         key: &str,
@@ -160,14 +170,17 @@ pub trait Store: Send + Sync + 'static {
         value: &[u8],
     ) -> Result<Version, StoreError>;
 
-    /// Deletes the record of `key` if it has the `expected` version. A missing record is a conflict.
+    /// Deletes the record of `key` if it has the `expected` version. A missing record is a
+    /// conflict.
     ///
     /// # Errors
     ///
-    /// Return [`StoreError::Conflict`] if the version differs. Other errors are the same as for [`get`](Self::get).
+    /// Return [`StoreError::Conflict`] if the version differs. Other errors are the same as for
+    /// [`get`](Self::get).
     async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError>;
 
-    /// Returns the default timings of a cluster in this store. Override it for a store that should get fewer requests.
+    /// Returns the default timings of a cluster in this store. Override it for a store that should
+    /// get fewer requests.
     fn timings(&self) -> Timings {
         Timings::default()
     }

@@ -16,11 +16,11 @@ use tokio::time::timeout_at;
 use crate::clock;
 use crate::model::outcome::{BoxError, Outcome};
 
-/// A health check, which the node runs on a schedule. Implement it for a check with several options or with state;
-/// otherwise [`check_fn`](crate::check_fn) is shorter.
+/// A health check, which the node runs on a schedule. Implement it for a check with several options
+/// or with state; otherwise [`check_fn`](crate::check_fn) is shorter.
 ///
-/// A run is dropped at its timeout, and when the check is unregistered. A panic is caught and reported. Code that
-/// blocks the thread belongs in [`blocking_fn`](crate::blocking_fn).
+/// A run is dropped at its timeout, and when the check is unregistered. A panic is caught and
+/// reported. Code that blocks the thread belongs in [`blocking_fn`](crate::blocking_fn).
 ///
 /// # Examples
 ///
@@ -43,12 +43,14 @@ pub trait Check: Send + Sync + 'static {
     /// Runs the check once.
     async fn check(&self, cx: &CheckContext) -> Outcome;
 
-    /// Validates the options of the check, once, before it is registered. Implement it so that your setters need not fail.
+    /// Validates the options of the check, once, before it is registered. Implement it so that your
+    /// setters need not fail.
     ///
     /// # Errors
     ///
-    /// Returns an error that describes the first invalid option. [`Health::register`](crate::Health::register) fails
-    /// with its message, followed by those of its sources.
+    /// Returns an error that describes the first invalid option.
+    /// [`Health::register`](crate::Health::register) fails with its message, followed by those of
+    /// its sources.
     fn validate(&self) -> Result<(), BoxError> {
         Ok(())
     }
@@ -95,8 +97,8 @@ impl CheckContext {
         Self::new(clock.instant(clock.mono().after(timeout)))
     }
 
-    /// Returns when the run is abandoned. Work that outlives the run, such as a spawned task or a blocking closure,
-    /// should end by then.
+    /// Returns when the run is abandoned. Work that outlives the run, such as a spawned task or a
+    /// blocking closure, should end by then.
     pub fn deadline(&self) -> Instant {
         self.deadline
     }

@@ -30,7 +30,8 @@ const EVENT_BACKLOG: usize = 256;
 #[derive(Debug)]
 struct State {
     engine: Engine,
-    /// Log lines of readers, which must not wait for the log. The sweeper or the next writer writes them.
+    /// Log lines of readers, which must not wait for the log. The sweeper or the next writer writes
+    /// them.
     unwritten: Vec<Arc<Change>>,
     /// When the sweeper runs next.
     sweeps_at: Moment,
@@ -97,7 +98,8 @@ impl Shared {
         self.step(&mut lock(&self.state), step).1
     }
 
-    /// Reads the engine. The sweeper writes the log lines, because a reader must not wait for the log.
+    /// Reads the engine. The sweeper writes the log lines, because a reader must not wait for the
+    /// log.
     pub(crate) fn read<R>(&self, read: impl FnOnce(&mut Engine, Now) -> R) -> R {
         let mut locked = lock(&self.state);
         let (result, pending) = self.step(&mut locked, read);
@@ -108,8 +110,9 @@ impl Shared {
         result
     }
 
-    /// The verdicts that hold now. The sweeper normally replaces them when they expire. If it is late or dead, the
-    /// reader has the engine judge again, so that old results cannot keep a node healthy.
+    /// The verdicts that hold now. The sweeper normally replaces them when they expire. If it is
+    /// late or dead, the reader has the engine judge again, so that old results cannot keep a node
+    /// healthy.
     pub(crate) fn current_verdicts(&self) -> Guard<Arc<Verdicts>> {
         let verdicts = self.verdicts.load();
         if self.clock.mono() < verdicts.valid_until {

@@ -36,8 +36,9 @@ use judge::{Excluded, Scope, judge};
 use node::Node;
 pub(crate) use runs::NextStep;
 
-/// Each step changes `checks`, `groups` or `node`. It then calls [`update_check`](Self::update_check) for the checks
-/// that it has changed, and [`recompute`](Self::recompute), which derives the rest.
+/// Each step changes `checks`, `groups` or `node`. It then calls
+/// [`update_check`](Self::update_check) for the checks that it has changed, and
+/// [`recompute`](Self::recompute), which derives the rest.
 #[derive(Debug)]
 pub(crate) struct Engine {
     /// The checks and reporters, sorted by name.
@@ -90,8 +91,8 @@ impl Engine {
     /// Carries out what is due. The driver calls this before each other step.
     pub(crate) fn catch_up(&mut self, now: Now) {
         if self.next_due <= now.mono {
-            // Timeouts come first. Otherwise a late call would announce a check that hangs as unknown, and liveness
-            // as recovered.
+            // Timeouts come first. Otherwise a late call would announce a check that hangs as
+            // unknown, and liveness as recovered.
             let timed_out = self.time_out_overdue_runs(now);
             self.update_checks(now);
             self.recompute(now);
@@ -131,7 +132,8 @@ impl Engine {
         }
     }
 
-    /// Expires the result of a check if it is too old, updates its snapshot, and announces a change of its status.
+    /// Expires the result of a check if it is too old, updates its snapshot, and announces a change
+    /// of its status.
     fn update_check(&mut self, index: usize, now: Now) {
         let Some(entry) = self.checks.get_mut(index) else {
             return;
@@ -187,7 +189,8 @@ impl Engine {
     }
 }
 
-/// The verdicts of all probes and groups. They hold until the next result expires, or the shutdown is overdue.
+/// The verdicts of all probes and groups. They hold until the next result expires, or the shutdown
+/// is overdue.
 fn judge_all(checks: &[Entry], groups: &[GroupEntry], node: &Node, now: Moment) -> Verdicts {
     let excluded = Excluded::new();
     let probes = [Probe::Health, Probe::Ready, Probe::Live, Probe::Startup]

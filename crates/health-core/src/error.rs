@@ -55,7 +55,8 @@ pub enum Error {
     NoRuntime,
 }
 
-/// Implements `Debug` for an error as its message with its sources. That is what people read when `main` returns it.
+/// Implements `Debug` for an error as its message with its sources. That is what people read when
+/// `main` returns it.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __debug_as_sentence {

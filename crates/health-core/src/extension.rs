@@ -1,6 +1,7 @@
 //! Adds metrics, JSON, commands and a section of the page to a node.
 //!
-//! The shutdown manager, the lag monitor and the cluster are extensions, and your service can attach its own.
+//! The shutdown manager, the lag monitor and the cluster are extensions, and your service can
+//! attach its own.
 //!
 //! ```
 //! use std::sync::atomic::{AtomicU32, Ordering};

@@ -33,9 +33,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A handle to one node: it runs the checks, and answers probes from their latest results.
 ///
-/// Create one at the start of `main`, register checks, and pass it to the other crates. It is cheap to clone, and all
-/// clones refer to the same node. When the last one is dropped, the node's tasks end. All methods except
-/// [`run_now`](Self::run_now) work before [`start`](Self::start) and after [`stop`](Self::stop).
+/// Create one at the start of `main`, register checks, and pass it to the other crates. It is cheap
+/// to clone, and all clones refer to the same node. When the last one is dropped, the node's tasks
+/// end. All methods except [`run_now`](Self::run_now) work before [`start`](Self::start) and after
+/// [`stop`](Self::stop).
 ///
 /// # Examples
 ///
@@ -109,8 +110,9 @@ impl Health {
         Ok(spec)
     }
 
-    /// Adds a check. It runs from [`start`](Self::start) on, or at once if the node was started. In both cases a
-    /// critical or startup check by default keeps the node unready until it has passed once.
+    /// Adds a check. It runs from [`start`](Self::start) on, or at once if the node was started. In
+    /// both cases a critical or startup check by default keeps the node unready until it has passed
+    /// once.
     ///
     /// # Errors
     ///
@@ -124,10 +126,11 @@ impl Health {
         Ok(())
     }
 
-    /// Replaces the check of the same name, and drops its results. Use it when the configuration of a check changes.
+    /// Replaces the check of the same name, and drops its results. Use it when the configuration of
+    /// a check changes.
     ///
-    /// If the old check was passing, the node stays ready. If it was failing, the new one counts as unknown until its
-    /// first result.
+    /// If the old check was passing, the node stays ready. If it was failing, the new one counts as
+    /// unknown until its first result.
     ///
     /// # Errors
     ///
@@ -156,11 +159,12 @@ impl Health {
         Ok(())
     }
 
-    /// Enables a check. In a running node it counts once its first result arrives or is overdue. A critical or startup
-    /// check that has never passed by default keeps the node unready until it does.
+    /// Enables a check. In a running node it counts once its first result arrives or is overdue. A
+    /// critical or startup check that has never passed by default keeps the node unready until it
+    /// does.
     ///
-    /// A reporter keeps its last report, unless that is healthy and can expire. It has a whole period for its next
-    /// heartbeat.
+    /// A reporter keeps its last report, unless that is healthy and can expire. It has a whole
+    /// period for its next heartbeat.
     ///
     /// # Errors
     ///
@@ -169,7 +173,8 @@ impl Health {
         self.update(|engine, now| engine.set_enabled(name, true, now))
     }
 
-    /// Disables a check: it is still shown, but neither runs nor counts. Use it during planned work on a dependency.
+    /// Disables a check: it is still shown, but neither runs nor counts. Use it during planned work
+    /// on a dependency.
     ///
     /// # Errors
     ///
@@ -180,8 +185,9 @@ impl Health {
 
     /// Runs a check immediately and returns its state after that run. Its schedule does not change.
     ///
-    /// If a run is in progress, this waits for it; callers share one run. For a reporter this returns the
-    /// latest state. Waits at most the check's timeout plus 1 s. Cancel safe: the run continues.
+    /// If a run is in progress, this waits for it; callers share one run. For a reporter this
+    /// returns the latest state. Waits at most the check's timeout plus 1 s. Cancel safe: the run
+    /// continues.
     ///
     /// While a run blocks its thread past its timeout, the next result is that run's next timeout.
     ///
@@ -191,8 +197,8 @@ impl Health {
     ///
     /// # Errors
     ///
-    /// Fails if the check is unknown or disabled, the node is not running, or no result arrives in time. A failing
-    /// check is not an error.
+    /// Fails if the check is unknown or disabled, the node is not running, or no result arrives in
+    /// time. A failing check is not an error.
     pub async fn run_now(&self, name: &str) -> Result<Arc<CheckState>, Error> {
         let next = self.update(|engine, _| engine.run_now(name))?;
         let Some(next) = next else {
@@ -205,8 +211,8 @@ impl Health {
         }
     }
 
-    /// Adds a reporter, and returns its handle. Use it for a part of the service that knows its own state, such as a
-    /// consumer.
+    /// Adds a reporter, and returns its handle. Use it for a part of the service that knows its own
+    /// state, such as a consumer.
     ///
     /// # Errors
     ///
@@ -217,16 +223,19 @@ impl Health {
         Ok(Reporter::new(Arc::clone(self.shared()), key))
     }
 
-    /// Adds a group of checks. Before [`start`](Self::start) it may list checks that are not registered yet.
+    /// Adds a group of checks. Before [`start`](Self::start) it may list checks that are not
+    /// registered yet.
     ///
     /// # Errors
     ///
-    /// Fails if the name is malformed or taken, or if the node was started and a listed check is unknown.
+    /// Fails if the name is malformed or taken, or if the node was started and a listed check is
+    /// unknown.
     pub fn register_group(&self, group: Group) -> Result<(), Error> {
         self.update(|engine, now| engine.add_group(group, now))
     }
 
-    /// Subscribes to the events from now on. Use it to react to changes, or to forward them to another system.
+    /// Subscribes to the events from now on. Use it to react to changes, or to forward them to
+    /// another system.
     ///
     /// # Examples
     ///
@@ -247,18 +256,18 @@ impl Health {
         Subscription::new(self.shared())
     }
 
-    /// Runs `task` from [`start`](Self::start) on, or at once if the node was started, until it completes or
-    /// [`stop`](Self::stop) drops it. Use it for a task that follows [events](Self::subscribe). A panic ends only this
-    /// task.
+    /// Runs `task` from [`start`](Self::start) on, or at once if the node was started, until it
+    /// completes or [`stop`](Self::stop) drops it. Use it for a task that follows
+    /// [events](Self::subscribe). A panic ends only this task.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks().add(None, Box::pin(task));
     }
 
-    /// Starts running checks, on the runtime this is called from. `health-shutdown`'s `Shutdown::serve` and
-    /// `Shutdown::run` call it. A second call has no effect.
+    /// Starts running checks, on the runtime this is called from. `health-shutdown`'s
+    /// `Shutdown::serve` and `Shutdown::run` call it. A second call has no effect.
     ///
-    /// If a shutdown has begun already, for example by a signal during the initialization, no check runs.
-    /// That is not an error, so that the service continues to its shutdown.
+    /// If a shutdown has begun already, for example by a signal during the initialization, no check
+    /// runs. That is not an error, so that the service continues to its shutdown.
     ///
     /// # Errors
     ///
@@ -271,21 +280,24 @@ impl Health {
         Ok(())
     }
 
-    /// Marks the node as stopping: readiness fails, and never passes again. Checks run until [`stop`](Self::stop).
+    /// Marks the node as stopping: readiness fails, and never passes again. Checks run until
+    /// [`stop`](Self::stop).
     ///
-    /// `health-shutdown` calls this. Call it yourself only if you handle signals without that crate.
+    /// `health-shutdown` calls this. Call it yourself only if you handle signals without that
+    /// crate.
     pub fn begin_shutdown(&self) {
         self.update(|engine, now| engine.begin_shutdown(Moment::NEVER, now));
     }
 
-    /// Ends long responses such as `/health/events`, so that a server that waits for its connections can exit.
-    /// `health-shutdown` calls this when servers stop taking requests. It cannot be undone.
+    /// Ends long responses such as `/health/events`, so that a server that waits for its
+    /// connections can exit. `health-shutdown` calls this when servers stop taking requests. It
+    /// cannot be undone.
     pub fn close_streams(&self) {
         self.shared().streams_closed.send_replace(true);
     }
 
-    /// Waits until [`close_streams`](Self::close_streams) is called. Use it to end your own long responses during a
-    /// shutdown. Cancel safe.
+    /// Waits until [`close_streams`](Self::close_streams) is called. Use it to end your own long
+    /// responses during a shutdown. Cancel safe.
     pub fn streams_closed(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut closed = self.shared().streams_closed.subscribe();
         async move {
@@ -294,8 +306,8 @@ impl Health {
         }
     }
 
-    /// Stops the checks, the [streams](Self::close_streams), the extensions and all tasks. Waits at most 5 s for the
-    /// extensions, and 5 s for a task that blocks its thread.
+    /// Stops the checks, the [streams](Self::close_streams), the extensions and all tasks. Waits at
+    /// most 5 s for the extensions, and 5 s for a task that blocks its thread.
     ///
     /// Cancel safe: the tasks end even if the future is dropped.
     pub async fn stop(&self) {
@@ -306,9 +318,11 @@ impl Health {
         tasks.end(STOP_TIMEOUT).await;
     }
 
-    /// Returns whether `probe` passes, and why. Use it to serve a probe through a protocol that no crate covers.
+    /// Returns whether `probe` passes, and why. Use it to serve a probe through a protocol that no
+    /// crate covers.
     ///
-    /// This runs no check. It reads a published value, so it costs the same for any number of checks.
+    /// This runs no check. It reads a published value, so it costs the same for any number of
+    /// checks.
     pub fn verdict(&self, probe: Probe) -> Verdict {
         self.shared().current_verdicts().probe(probe).clone()
     }
@@ -324,8 +338,8 @@ impl Health {
         verdicts.groups.keys().cloned().collect()
     }
 
-    /// Returns a snapshot of the node and all its checks. It is the same `Arc` as long as nothing changes. For a probe,
-    /// [`verdict`](Self::verdict) is cheaper.
+    /// Returns a snapshot of the node and all its checks. It is the same `Arc` as long as nothing
+    /// changes. For a probe, [`verdict`](Self::verdict) is cheaper.
     pub fn report(&self) -> Arc<Report> {
         self.shared().report()
     }
@@ -336,8 +350,8 @@ impl Health {
             .read(|engine, now| engine.group_report(name, now))
     }
 
-    /// Returns the latest state of a check or reporter; `None` if there is none of that name. To get a new result, use
-    /// [`run_now`](Self::run_now).
+    /// Returns the latest state of a check or reporter; `None` if there is none of that name. To
+    /// get a new result, use [`run_now`](Self::run_now).
     ///
     /// # Examples
     ///
@@ -364,8 +378,8 @@ impl Health {
     /// }
     /// ```
     ///
-    /// The worker writes until the check has its first result, and `DiskCheck` runs only every
-    /// 60 s by default, so its `limits` must leave space for those writes. A worker that takes its jobs
+    /// The worker writes until the check has its first result, and `DiskCheck` runs only every 60 s
+    /// by default, so its `limits` must leave space for those writes. A worker that takes its jobs
     /// from a queue must keep the refused job, and retry it.
     pub fn check_state(&self, name: &str) -> Option<Arc<CheckState>> {
         self.shared().read(|engine, _| engine.check(name))
@@ -376,8 +390,8 @@ impl Health {
         self.shared().read(|engine, _| engine.history(name))
     }
 
-    /// Removes credentials from `text`, puts it on one line, and cuts it to 2 KiB. Redaction is best effort: see
-    /// [`HealthBuilder::secret_key`](crate::HealthBuilder::secret_key).
+    /// Removes credentials from `text`, puts it on one line, and cuts it to 2 KiB. Redaction is
+    /// best effort: see [`HealthBuilder::secret_key`](crate::HealthBuilder::secret_key).
     ///
     /// # Examples
     ///

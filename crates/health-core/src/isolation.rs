@@ -10,7 +10,8 @@ use std::task::Poll;
 /// Awaits the future that `make` returns; a panic in either is an error with its message.
 ///
 /// For user code that is not a check, such as a source that is polled. While it runs,
-/// [`is_isolated`](crate::integration::is_isolated) is true. It has no timeout. Cancel safe if the future is.
+/// [`is_isolated`](crate::integration::is_isolated) is true. It has no timeout. Cancel safe if the
+/// future is.
 ///
 /// # Errors
 ///

@@ -1,10 +1,11 @@
 //! Runs health checks in the background, and answers probes from their latest results.
 //!
-//! A hand-written endpoint usually runs its checks for each request. A database that hangs then hangs the probe, and a
-//! flood of probes floods the database. Here each check runs on a schedule, and a probe only reads the result.
+//! A hand-written endpoint usually runs its checks for each request. A database that hangs then
+//! hangs the probe, and a flood of probes floods the database. Here each check runs on a schedule,
+//! and a probe only reads the result.
 //!
-//! Start with [`Health`], which represents one *node*: one running process of your service. Serve it with `health-http`
-//! or `health-grpc`, and look in `health-checks` for ready-made checks.
+//! Start with [`Health`], which represents one *node*: one running process of your service. Serve
+//! it with `health-http` or `health-grpc`, and look in `health-checks` for ready-made checks.
 //!
 //! ```
 //! use std::time::Duration;
@@ -29,27 +30,32 @@
 //! # Ok(()) }
 //! ```
 //!
-//! A failing check only degrades the node, which stays ready. Mark a check as [`critical`](CheckExt::critical) if the
-//! node cannot serve without it. Checks do not affect liveness by default, because a restart rarely repairs a dependency.
+//! A failing check only degrades the node, which stays ready. Mark a check as
+//! [`critical`](CheckExt::critical) if the node cannot serve without it. Checks do not affect
+//! liveness by default, because a restart rarely repairs a dependency.
 //!
 //! # Guarantees
 //!
-//! - A check is never healthy if it has not run yet, hangs, panics, or has only an outdated result. Results expire even
-//!   if the scheduler has died. A run that has not returned counts as another timeout in each interval.
+//! - A check is never healthy if it has not run yet, hangs, panics, or has only an outdated result.
+//!   Results expire even if the scheduler has died. A run that has not returned counts as another
+//!   timeout in each interval.
 //! - A probe never runs a check or waits for one, so it costs the same with any number of checks.
-//! - A check cannot bring the node down. A run is abandoned at its timeout, and panics are caught (unless you build
-//!   with `panic = "abort"`).
-//! - A change of a check, of readiness or of liveness is logged at once through `tracing`, with its reason. Without a
-//!   subscriber, the lines go to the `log` crate's logger. After six
-//!   changes in quick succession there is a summary every 10 s instead, which names the present state.
-//! - Messages, details, histories and events are limited in size, and anything that is dropped is counted.
-//! - [Recognizable credentials](HealthBuilder::secret_key) are masked before anything is stored, logged or served.
+//! - A check cannot bring the node down. A run is abandoned at its timeout, and panics are caught
+//!   (unless you build with `panic = "abort"`).
+//! - A change of a check, of readiness or of liveness is logged at once through `tracing`, with its
+//!   reason. Without a subscriber, the lines go to the `log` crate's logger. After six changes in
+//!   quick succession there is a summary every 10 s instead, which names the present state.
+//! - Messages, details, histories and events are limited in size, and anything that is dropped is
+//!   counted.
+//! - [Recognizable credentials](HealthBuilder::secret_key) are masked before anything is stored,
+//!   logged or served.
 //!
 //! # From a result to a probe
 //!
-//! Each run of a [`Check`], and each update from a [`Reporter`], produces an [`Outcome`]. The node applies the check's
-//! thresholds to these outcomes, and keeps the result as a [`CheckState`]. A [`Report`] contains the states of all checks,
-//! and a [`Verdict`] says whether one [`Probe`] passes. Other crates add their metrics and state as an [`extension`].
+//! Each run of a [`Check`], and each update from a [`Reporter`], produces an [`Outcome`]. The node
+//! applies the check's thresholds to these outcomes, and keeps the result as a [`CheckState`]. A
+//! [`Report`] contains the states of all checks, and a [`Verdict`] says whether one [`Probe`]
+//! passes. Other crates add their metrics and state as an [`extension`].
 //!
 //! # Features
 //!

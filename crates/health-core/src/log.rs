@@ -20,7 +20,8 @@ impl LogTarget {
 
     /// Calls `write`, and sends its lines to this target.
     pub fn in_scope(&self, write: impl FnOnce()) {
-        // Setting any subscriber, even the empty one, stops `tracing` from forwarding to `log` in the whole process.
+        // Setting any subscriber, even the empty one, stops `tracing` from forwarding to `log` in
+        // the whole process.
         if self.0.is::<NoSubscriber>() {
             write();
         } else {

@@ -11,8 +11,9 @@ use crate::model::spec::{Budget, Spec};
 use crate::model::status::{Cause, CheckStatus, Impact, Kind, Probe, Probes, Status};
 use crate::sanitize::Sanitized;
 
-/// The options of a [`Reporter`], for [`Health::register_reporter`](crate::Health::register_reporter). They mean the
-/// same as those of [`CheckExt`](crate::CheckExt).
+/// The options of a [`Reporter`], for
+/// [`Health::register_reporter`](crate::Health::register_reporter). They mean the same as those of
+/// [`CheckExt`](crate::CheckExt).
 ///
 /// Until its first report a reporter is `starting`, and so is the node if the reporter is critical.
 #[derive(Clone, Debug)]
@@ -35,8 +36,8 @@ impl ReporterSpec {
         self
     }
 
-    /// Makes the node unready until the reporter has passed once, and whenever it fails. Use it if the node cannot
-    /// serve without this part.
+    /// Makes the node unready until the reporter has passed once, and whenever it fails. Use it if
+    /// the node cannot serve without this part.
     pub fn critical(self) -> Self {
         self.impact(Impact::Critical)
     }
@@ -52,20 +53,22 @@ impl ReporterSpec {
         self
     }
 
-    /// Makes the reporter count for one [`Probe`] or a set of [`Probes`], instead of health and readiness.
+    /// Makes the reporter count for one [`Probe`] or a set of [`Probes`], instead of health and
+    /// readiness.
     pub fn probes(mut self, probes: impl Into<Probes>) -> Self {
         self.spec.set_probes(probes.into());
         self
     }
 
-    /// Makes liveness fail too while the reporter is unhealthy. Use it only for faults that a restart repairs.
+    /// Makes liveness fail too while the reporter is unhealthy. Use it only for faults that a
+    /// restart repairs.
     pub fn live(mut self) -> Self {
         self.spec.probes = self.spec.probes.with(Probe::Live);
         self
     }
 
-    /// Makes readiness and the startup probe fail until the reporter has been healthy or degraded once. Use it for work
-    /// at the start, such as loading a model.
+    /// Makes readiness and the startup probe fail until the reporter has been healthy or degraded
+    /// once. Use it for work at the start, such as loading a model.
     pub fn startup(mut self) -> Self {
         self.spec.probes = self.spec.probes.with(Probe::Startup);
         self
@@ -78,7 +81,8 @@ impl ReporterSpec {
         self
     }
 
-    /// Sets how many past reports are kept: 100 by default, and at most 10,000. The latest one is always kept.
+    /// Sets how many past reports are kept: 100 by default, and at most 10,000. The latest one is
+    /// always kept.
     pub fn history(mut self, reports: usize) -> Self {
         self.spec.history = reports;
         self
@@ -90,14 +94,15 @@ impl ReporterSpec {
         self
     }
 
-    /// Makes the reporter unhealthy if it neither reports nor [beats](Reporter::beat) for `ttl`. Use it to detect a
-    /// loop that hangs. By default a report stays valid until the next one.
+    /// Makes the reporter unhealthy if it neither reports nor [beats](Reporter::beat) for `ttl`.
+    /// Use it to detect a loop that hangs. By default a report stays valid until the next one.
     ///
-    /// A missed heartbeat is a failure like any other, so it can fail liveness or begin a shutdown. The first `ttl`
-    /// begins at the start of the node.
+    /// A missed heartbeat is a failure like any other, so it can fail liveness or begin a shutdown.
+    /// The first `ttl` begins at the start of the node.
     ///
-    /// After a suspension of the whole process the reporter is unknown, and has another `ttl` to report. A loop that
-    /// blocks every thread of the runtime looks the same; `health-shutdown`'s `Shutdown::spawn_worker` detects that.
+    /// After a suspension of the whole process the reporter is unknown, and has another `ttl` to
+    /// report. A loop that blocks every thread of the runtime looks the same; `health-shutdown`'s
+    /// `Shutdown::spawn_worker` detects that.
     pub fn heartbeat(mut self, ttl: Duration) -> Self {
         self.spec.max_age = Some(ttl);
         self.spec.interval = ttl;
@@ -108,8 +113,8 @@ impl ReporterSpec {
 
 /// A handle through which a part of the service reports its own health.
 ///
-/// Dropping it shows the reporter as `stopped`, or as `panicked` if a panic drops it. A restarted task can then
-/// register the same name again.
+/// Dropping it shows the reporter as `stopped`, or as `panicked` if a panic drops it. A restarted
+/// task can then register the same name again.
 ///
 /// # Examples
 ///
@@ -157,26 +162,28 @@ impl Reporter {
         self.report(Outcome::unhealthy(message));
     }
 
-    /// Reports an outcome with details or a private error. If it has no details, the previous ones stay.
+    /// Reports an outcome with details or a private error. If it has no details, the previous ones
+    /// stay.
     pub fn report(&self, outcome: impl Into<Outcome>) {
         self.record_deferring_logs(outcome.into(), None).write();
     }
 
-    /// Announces that this part is stopping, so that no more heartbeats are expected. The reporter counts as unhealthy
-    /// from now on.
+    /// Announces that this part is stopping, so that no more heartbeats are expected. The reporter
+    /// counts as unhealthy from now on.
     pub fn set_stopping(&self, message: impl Into<std::borrow::Cow<'static, str>>) {
         let outcome = Outcome::unhealthy(message);
         self.record_deferring_logs(outcome, Some(CheckStatus::Stopping))
             .write();
     }
 
-    /// Sends a heartbeat, which keeps the last report valid. Before the first report it makes the reporter healthy.
+    /// Sends a heartbeat, which keeps the last report valid. Before the first report it makes the
+    /// reporter healthy.
     pub fn beat(&self) {
         self.shared.update(|engine, now| engine.beat(self.key, now));
     }
 
-    /// Keeps the last report valid permanently, and gives up the handle. Use it for work that is done once, such as a
-    /// migration.
+    /// Keeps the last report valid permanently, and gives up the handle. Use it for work that is
+    /// done once, such as a migration.
     pub fn freeze(mut self) {
         self.frozen = true;
         self.shared

@@ -94,7 +94,8 @@ pub(crate) fn sanitize_json(value: Value, redaction: &Redaction) -> Value {
     cleaner.value(value, 0)
 }
 
-/// The texts of an error and of its first eight sources. A source is omitted if the text already ends with it.
+/// The texts of an error and of its first eight sources. A source is omitted if the text already
+/// ends with it.
 pub fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     for source in successors(error.source(), |error| error.source()).take(8) {

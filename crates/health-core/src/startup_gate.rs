@@ -2,9 +2,11 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// Keeps the application's routes closed until all startup tasks have succeeded. Once open, it stays open.
+/// Keeps the application's routes closed until all startup tasks have succeeded. Once open, it
+/// stays open.
 ///
-/// The gate does not open by itself when a task succeeds, because `main` may be about to spawn the next one.
+/// The gate does not open by itself when a task succeeds, because `main` may be about to spawn the
+/// next one.
 #[derive(Debug, Default)]
 pub struct StartupGate {
     pending_tasks: AtomicUsize,

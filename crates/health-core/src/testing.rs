@@ -1,7 +1,7 @@
 //! A check whose result a test sets, to test how a service reacts.
 //!
-//! Enable the `testing` feature in `[dev-dependencies]`. With tokio's paused time a test of minutes takes no
-//! time:
+//! Enable the `testing` feature in `[dev-dependencies]`. With tokio's paused time a test of minutes
+//! takes no time:
 //!
 //! ```
 //! use std::time::Duration;

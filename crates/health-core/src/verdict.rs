@@ -6,7 +6,8 @@ use std::sync::Arc;
 use crate::model::moment::Moment;
 use crate::model::status::{Lifecycle, NodeStatus, Probe};
 
-/// The answer of a probe or group: whether it passes, and why. [`Health::verdict`](crate::Health::verdict) returns it.
+/// The answer of a probe or group: whether it passes, and why.
+/// [`Health::verdict`](crate::Health::verdict) returns it.
 ///
 /// # Examples
 ///

@@ -1,7 +1,8 @@
 //! Lets a background task report its jobs to the node, and learn when it must stop.
 //!
-//! A task gets its [`Worker`] from `Shutdown::spawn_worker` in `health-shutdown`, or from `Job::endless` in
-//! `health-cluster`. Both crates re-export these types. Import them from here in code that depends on neither.
+//! A task gets its [`Worker`] from `Shutdown::spawn_worker` in `health-shutdown`, or from
+//! `Job::endless` in `health-cluster`. Both crates re-export these types. Import them from here in
+//! code that depends on neither.
 
 pub(crate) mod counts;
 pub(crate) mod handle;

@@ -1,8 +1,8 @@
-//! An HTTP/2 channel that resolves names on dedicated threads. `etcd-client`'s resolver would block the runtime's
-//! pool while a name server hangs.
+//! An HTTP/2 channel that resolves names on dedicated threads. `etcd-client`'s resolver would block
+//! the runtime's pool while a name server hangs.
 //!
-//! The channel also does the TLS handshake. tonic takes no crypto provider, and `etcd-client`'s TLS features
-//! conflict with a service that uses OpenSSL.
+//! The channel also does the TLS handshake. tonic takes no crypto provider, and `etcd-client`'s TLS
+//! features conflict with a service that uses OpenSSL.
 
 use std::io;
 use std::net::SocketAddr;
@@ -47,7 +47,8 @@ impl HostResolver {
     async fn addresses(self: Arc<Self>, name: Name) -> io::Result<std::vec::IntoIter<SocketAddr>> {
         // The connector knows the port.
         let mut addresses = self.resolver.addresses(name.as_str(), 0).await?;
-        // A frozen member still accepts connections, so each connection starts with another address.
+        // A frozen member still accepts connections, so each connection starts with another
+        // address.
         let first = self.lookups.fetch_add(1, Ordering::Relaxed) % addresses.len().max(1);
         addresses.rotate_left(first);
         Ok(addresses.into_iter())
@@ -70,7 +71,8 @@ pub(crate) enum Transport {
 }
 
 impl Connector {
-    /// The channel that tonic would make, but with our resolver and TLS. It connects when it is first used.
+    /// The channel that tonic would make, but with our resolver and TLS. It connects when it is
+    /// first used.
     fn channel(&self, endpoint: Endpoint) -> Result<tonic::transport::Channel, BoxError> {
         let resolver = self.resolver.clone();
         let resolver = tower::service_fn(move |name| resolver.clone().addresses(name));
@@ -83,7 +85,8 @@ impl Connector {
         connector.set_connect_timeout(endpoint.get_connect_timeout());
 
         let tls = match &self.transport {
-            // The client selects this scheme for OpenSSL's options. A tonic without TLS would connect in plain text.
+            // The client selects this scheme for OpenSSL's options. A tonic without TLS would
+            // connect in plain text.
             Transport::Plain if endpoint.uri().scheme() == Some(&Scheme::HTTPS) => {
                 return Err(
                     "cannot use `with_openssl_tls`; pass the service's client instead".into(),

@@ -18,21 +18,23 @@ use crate::member::{MemberDetails, MemberStatus};
 /// The key that etcd's own `/health` reads. It need not exist.
 const KEY: &str = "health";
 
-/// Checks that an etcd member responds, knows a leader, can read through the quorum, and has no alarm (`NOSPACE`,
-/// `CORRUPT`).
+/// Checks that an etcd member responds, knows a leader, can read through the quorum, and has no
+/// alarm (`NOSPACE`, `CORRUPT`).
 ///
 /// Like etcd's own `/health`, it makes a linearizable read of the `health` key.
 ///
-/// The check is unhealthy if any of that fails. If the user has no permission for the key, the quorum has responded,
-/// and the check is healthy. The check is registered as `etcd`, is non-critical, and runs every 5 s with a timeout of
-/// 5 s. It becomes unhealthy after 3 failures, and recovers after 2 successes. Its details are `latency_ms` (of the
-/// read; absent without a response), `version`, `is_leader` (of the member that responded), `db_size_bytes`,
-/// `db_used_bytes` (what defragmentation would leave) and `alarms` (of all members; etcd reports them since version
-/// 3.4).
+/// The check is unhealthy if any of that fails. If the user has no permission for the key, the
+/// quorum has responded, and the check is healthy. The check is registered as `etcd`, is
+/// non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy after 3 failures,
+/// and recovers after 2 successes. Its details are `latency_ms` (of the read; absent without a
+/// response), `version`, `is_leader` (of the member that responded), `db_size_bytes`,
+/// `db_used_bytes` (what defragmentation would leave) and `alarms` (of all members; etcd reports
+/// them since version 3.4).
 ///
-/// Some etcd releases, such as 3.5.30, show a member's status only to `root`. For another user the check then lists
-/// the alarms instead, and its details are only `latency_ms` and `alarms`. If etcd denies that too, the read alone
-/// decides and `alarms` is absent, so the check misses a full or corrupt database.
+/// Some etcd releases, such as 3.5.30, show a member's status only to `root`. For another user the
+/// check then lists the alarms instead, and its details are only `latency_ms` and `alarms`. If etcd
+/// denies that too, the read alone decides and `alarms` is absent, so the check misses a full or
+/// corrupt database.
 ///
 /// With several endpoints, the check passes while any of them has a quorum.
 /// To check each member, register a check for each.
@@ -60,15 +62,16 @@ pub struct EtcdCheck {
 }
 
 impl EtcdCheck {
-    /// Creates a check that uses the service's [client](ConnectionSource), and so sees what the service's requests see.
+    /// Creates a check that uses the service's [client](ConnectionSource), and so sees what the
+    /// service's requests see.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
         }
     }
 
-    /// Creates a check with a [dedicated client](ConnectionSource::connect), which connects in the first run. Use it to
-    /// check one particular member.
+    /// Creates a check with a [dedicated client](ConnectionSource::connect), which connects in the
+    /// first run. Use it to check one particular member.
     ///
     /// # Errors
     ///

@@ -16,18 +16,20 @@ use crate::endpoints::{Address, Endpoints};
 use crate::error::{is_broken, is_stale_token};
 use crate::hedge::{Hedge, MAX_ATTEMPTS};
 
-/// The way in which a check or a store reaches etcd. The service's `etcd_client::Client` converts into one, and its
-/// timeouts then apply as well.
+/// The way in which a check or a store reaches etcd. The service's `etcd_client::Client` converts
+/// into one, and its timeouts then apply as well.
 ///
-/// One bad member is not an outage. If a member fails, or is silent for 100 ms (or twice the usual latency), the
-/// request is sent again, in at most 12 attempts. An expired token is renewed.
+/// One bad member is not an outage. If a member fails, or is silent for 100 ms (or twice the usual
+/// latency), the request is sent again, in at most 12 attempts. An expired token is renewed.
 ///
-/// - [`connect`](Self::connect) keeps at most one connection to each endpoint, and stays with a member while it
-///   responds. List each member: a single endpoint gets a single attempt, and a new connection after a failure.
-/// - The service's client picks a random member for each attempt, so a frozen member keeps delaying requests.
+/// - [`connect`](Self::connect) keeps at most one connection to each endpoint, and stays with a
+///   member while it responds. List each member: a single endpoint gets a single attempt, and a new
+///   connection after a failure.
+/// - The service's client picks a random member for each attempt, so a frozen member keeps delaying
+///   requests.
 ///
-/// If the compiler reports that it does not convert, the service uses another version of `etcd-client` than
-/// `health-etcd`: `cargo tree --duplicates` lists both.
+/// If the compiler reports that it does not convert, the service uses another version of
+/// `etcd-client` than `health-etcd`: `cargo tree --duplicates` lists both.
 pub struct ConnectionSource {
     source: Source,
     hedge: Hedge,
@@ -83,12 +85,14 @@ impl From<Client> for ConnectionSource {
 }
 
 impl ConnectionSource {
-    /// Creates a source with a dedicated client for `[http[s]://][user:password@]host:port`, or for several endpoints
-    /// separated by commas. The first request connects. Write special characters in a password as `%XX`.
+    /// Creates a source with a dedicated client for `[http[s]://][user:password@]host:port`, or for
+    /// several endpoints separated by commas. The first request connects. Write special characters
+    /// in a password as `%XX`.
     ///
-    /// `https://` uses TLS, and verifies the server against the system's root certificates. Endpoints
-    /// without a scheme use TLS if another one does, or if there are parameters. The parameters follow the
-    /// last endpoint, and apply to all. Like `etcdctl`'s flags, they name PEM files, which are read once:
+    /// `https://` uses TLS, and verifies the server against the system's root certificates.
+    /// Endpoints without a scheme use TLS if another one does, or if there are parameters. The
+    /// parameters follow the last endpoint, and apply to all. Like `etcdctl`'s flags, they name PEM
+    /// files, which are read once:
     ///
     /// | parameter | file |
     /// |---|---|
@@ -97,9 +101,9 @@ impl ConnectionSource {
     ///
     /// # Errors
     ///
-    /// Fails if an endpoint is malformed, or a file cannot be used. TLS also fails without a crypto provider: one that
-    /// the process has installed, or the one selected by the `ring` or `aws-lc-rs` feature. An unreachable server is
-    /// not an error here.
+    /// Fails if an endpoint is malformed, or a file cannot be used. TLS also fails without a crypto
+    /// provider: one that the process has installed, or the one selected by the `ring` or
+    /// `aws-lc-rs` feature. An unreachable server is not an error here.
     ///
     /// # Examples
     ///
@@ -113,11 +117,12 @@ impl ConnectionSource {
         Self::connect_with(endpoints, |options| options)
     }
 
-    /// Creates a source like [`connect`](Self::connect), and lets `configure` change the options of each endpoint. Use
-    /// it for settings that a URL cannot express.
+    /// Creates a source like [`connect`](Self::connect), and lets `configure` change the options of
+    /// each endpoint. Use it for settings that a URL cannot express.
     ///
-    /// Credentials in the endpoints replace those in the options. `with_tls` replaces the TLS settings of the
-    /// endpoints. For OpenSSL, pass the service's client instead: `with_openssl_tls` is not supported here.
+    /// Credentials in the endpoints replace those in the options. `with_tls` replaces the TLS
+    /// settings of the endpoints. For OpenSSL, pass the service's client instead:
+    /// `with_openssl_tls` is not supported here.
     ///
     /// # Errors
     ///
@@ -230,8 +235,8 @@ impl Endpoint {
         self.connect_to(&url, Transport::OwnTls(tls)).await
     }
 
-    /// Whether the service has called `with_tls`. The options are private, but with that one the client refuses the
-    /// `http` scheme. The URL has no host, so no connection is made.
+    /// Whether the service has called `with_tls`. The options are private, but with that one the
+    /// client refuses the `http` scheme. The URL has no host, so no connection is made.
     async fn has_tls_options(&self) -> bool {
         let refusal = self.connect_to("http://", Transport::Plain).await;
         matches!(refusal, Err(Error::InvalidArgs(_)))

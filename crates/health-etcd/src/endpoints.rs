@@ -30,8 +30,8 @@ pub(crate) struct Address {
 }
 
 impl Endpoints {
-    /// Parses `[http[s]://][user:password@]host:port`, or several of these separated by commas, and then
-    /// an optional query. The error does not repeat the text, which may contain a password.
+    /// Parses `[http[s]://][user:password@]host:port`, or several of these separated by commas, and
+    /// then an optional query. The error does not repeat the text, which may contain a password.
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidSettings> {
         let (list, query) = text.split_once('?').unwrap_or((text, ""));
 

@@ -30,7 +30,8 @@ pub(crate) fn adapter_error(error: Error) -> BoxError {
     server_error(error).into_error(NAME)
 }
 
-/// The words of the operating system or of rustls. The errors around them only say "transport error".
+/// The words of the operating system or of rustls. The errors around them only say "transport
+/// error".
 fn root_cause(error: &(dyn StdError + 'static)) -> String {
     let causes = successors(Some(error), |error| (*error).source());
     causes.last().unwrap_or(error).to_string()

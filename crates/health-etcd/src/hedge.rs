@@ -1,4 +1,5 @@
-//! Hedged requests: while an attempt is slow or fails, another one starts, and the first response counts.
+//! Hedged requests: while an attempt is slow or fails, another one starts, and the first response
+//! counts.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use crate::error::{Retry, retry};
 pub(crate) const MAX_ATTEMPTS: usize = 12;
 const MIN_DELAY: Duration = Duration::from_millis(100);
 const MAX_DELAY: Duration = Duration::from_secs(2);
-/// The estimate rises slowly: a response that waited for an election must not delay the next attempts.
+/// The estimate rises slowly: a response that waited for an election must not delay the next
+/// attempts.
 const MAX_LATENCY_STEP: Duration = Duration::from_millis(20);
 
 /// Estimates the latency, so that a cluster that is slow as a whole gets no extra load.

@@ -15,7 +15,8 @@ use crate::error::{adapter_error, is_existing_lease, is_not_found};
 /// After this time the server deletes a value that its writer did not delete.
 const LEASE_SECONDS: i64 = 300;
 
-/// An adapter that lets a `KeyValueCheck` from `health-checks` write to etcd and read the value back.
+/// An adapter that lets a `KeyValueCheck` from `health-checks` write to etcd and read the value
+/// back.
 ///
 /// Each value expires after 300 s.
 #[derive(Debug)]
@@ -60,7 +61,8 @@ impl EtcdKeyValue {
         }
     }
 
-    /// Creates an adapter with a [dedicated client](ConnectionSource::connect), which connects when it is first used.
+    /// Creates an adapter with a [dedicated client](ConnectionSource::connect), which connects when
+    /// it is first used.
     ///
     /// # Errors
     ///

@@ -1,10 +1,12 @@
 //! A health check for etcd, and a store for `health-cluster`.
 //!
-//! [`EtcdCheck`] verifies that a member responds, that its cluster has a leader and a quorum, and that no alarm is active.
-//! It uses the service's client, or [connects by itself](ConnectionSource::connect), with TLS for `https://` endpoints.
-//! The `cluster` feature adds `EtcdStore`, through which the replicas of a service can elect a leader.
+//! [`EtcdCheck`] verifies that a member responds, that its cluster has a leader and a quorum, and
+//! that no alarm is active. It uses the service's client, or
+//! [connects by itself](ConnectionSource::connect), with TLS for `https://` endpoints. The
+//! `cluster` feature adds `EtcdStore`, through which the replicas of a service can elect a leader.
 //!
-//! To build this crate, you need `protoc` and its standard imports (on Debian, `protobuf-compiler` and `libprotobuf-dev`).
+//! To build this crate, you need `protoc` and its standard imports (on Debian, `protobuf-compiler`
+//! and `libprotobuf-dev`).
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod channel;

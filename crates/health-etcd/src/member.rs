@@ -7,8 +7,8 @@ use health_core::{Outcome, Status};
 pub(crate) struct MemberStatus {
     /// `None` if the user may not read the status.
     pub(crate) details: Option<MemberDetails>,
-    /// Errors and alarms in etcd's words: `etcdserver: no leader`, `memberID:1 alarm:NOSPACE`, or only `NOSPACE`. `None`
-    /// if the user may read neither the status nor the alarms.
+    /// Errors and alarms in etcd's words: `etcdserver: no leader`, `memberID:1 alarm:NOSPACE`, or
+    /// only `NOSPACE`. `None` if the user may read neither the status nor the alarms.
     pub(crate) errors: Option<Vec<String>>,
     /// How long a read through the quorum took; `None` if it was not tried.
     pub(crate) latency_ms: Option<f64>,
@@ -26,7 +26,8 @@ pub(crate) struct MemberDetails {
 }
 
 impl MemberStatus {
-    /// Whether the member may have a leader. Without details, only a request that needs the quorum shows that it has none.
+    /// Whether the member may have a leader. Without details, only a request that needs the quorum
+    /// shows that it has none.
     pub(crate) fn has_leader(&self) -> bool {
         let leader = self.details.as_ref().map(|details| details.leader);
         leader != Some(0) && !self.mentions("no leader")

@@ -18,16 +18,19 @@ use crate::error::{adapter_error, is_permanent, is_stale_token};
 
 /// The timeout of a call, in case the caller sets none.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How often the store checks whether etcd is compacted. With a retention of 1 h, a new etcd is compacted within 2 h.
+/// How often the store checks whether etcd is compacted. With a retention of 1 h, a new etcd is
+/// compacted within 2 h.
 const COMPACTION_CHECK_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 /// That check delays a call by at most this time.
 const COMPACTION_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
-/// A longer history counts as not compacted. With a cluster's records it fills about a quarter of the default quota.
+/// A longer history counts as not compacted. With a cluster's records it fills about a quarter of
+/// the default quota.
 const MAX_HISTORY_REVISIONS: i64 = 1_000_000;
 
 /// A cluster store that keeps each record under a key in etcd.
 ///
-/// Use it to elect a leader if the service already has an etcd. A record's version is its etcd revision.
+/// Use it to elect a leader if the service already has an etcd. A record's version is its etcd
+/// revision.
 ///
 /// For a cluster named `shop`, the keys begin with `health-cluster/shop/`.
 /// With authentication, the role of the service needs them:
@@ -36,17 +39,19 @@ const MAX_HISTORY_REVISIONS: i64 = 1_000_000;
 /// etcdctl role grant-permission shop --prefix=true readwrite health-cluster/shop/
 /// ```
 ///
-/// A leader keeps its epoch when one etcd member fails. If that member is etcd's own leader, etcd's election
-/// (1 to 2 s by default) must end within about half of the cluster's lease. Choose a lease of at least 8 s.
+/// A leader keeps its epoch when one etcd member fails. If that member is etcd's own leader, etcd's
+/// election (1 to 2 s by default) must end within about half of the cluster's lease. Choose a lease
+/// of at least 8 s.
 ///
 /// # Compaction is required
 ///
-/// Each heartbeat and each renewal of the lease adds a revision, and by default etcd keeps all of them.
-/// Start etcd with `--auto-compaction-retention=1h`. Without it, five replicas use up the default quota
-/// of 2 GiB in about two weeks. etcd then raises the `NOSPACE` alarm and refuses the writes of all its clients,
-/// until an operator runs `etcdctl compact`, `defrag` and `alarm disarm`. The store never compacts,
-/// because that would also remove the history of other applications. It logs a warning if etcd keeps more
-/// than a million revisions, or has never been compacted after the member has run for 6 hours.
+/// Each heartbeat and each renewal of the lease adds a revision, and by default etcd keeps all of
+/// them. Start etcd with `--auto-compaction-retention=1h`. Without it, five replicas use up the
+/// default quota of 2 GiB in about two weeks. etcd then raises the `NOSPACE` alarm and refuses the
+/// writes of all its clients, until an operator runs `etcdctl compact`, `defrag` and
+/// `alarm disarm`. The store never compacts, because that would also remove the history of other
+/// applications. It logs a warning if etcd keeps more than a million revisions, or has never been
+/// compacted after the member has run for 6 hours.
 ///
 /// # Restoring a snapshot
 ///
@@ -72,8 +77,8 @@ pub struct EtcdStore {
 impl EtcdStore {
     /// Creates a store that uses the service's [client](ConnectionSource).
     ///
-    /// `cluster` is the name of the cluster. Services that share an etcd need different names. In the keys, `/` is
-    /// written as `%2F`, and `%` as `%25`.
+    /// `cluster` is the name of the cluster. Services that share an etcd need different names. In
+    /// the keys, `/` is written as `%2F`, and `%` as `%25`.
     pub fn new(source: impl Into<ConnectionSource>, cluster: impl Into<String>) -> Self {
         Self {
             source: source.into(),
@@ -82,8 +87,9 @@ impl EtcdStore {
         }
     }
 
-    /// Creates a store with a [dedicated client](ConnectionSource::connect), which connects on the first call. Use it
-    /// so that a frozen etcd member does not keep delaying requests. `cluster` is as for [`new`](Self::new).
+    /// Creates a store with a [dedicated client](ConnectionSource::connect), which connects on the
+    /// first call. Use it so that a frozen etcd member does not keep delaying requests. `cluster`
+    /// is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
@@ -103,7 +109,8 @@ impl EtcdStore {
         Ok(pairs.filter_map(|pair| self.decode(pair)).collect())
     }
 
-    /// The key within the cluster and the record in `pair`; `None` if the key is not one of this cluster.
+    /// The key within the cluster and the record in `pair`; `None` if the key is not one of this
+    /// cluster.
     fn decode(&self, pair: KeyValue) -> Option<(String, Record)> {
         let version = Version::new(pair.mod_revision());
         let (key, value) = pair.into_key_value();
@@ -112,7 +119,8 @@ impl EtcdStore {
         Some((key, Record { version, value }))
     }
 
-    /// Warns if etcd, which is at `revision`, can still read a revision that it should have compacted.
+    /// Warns if etcd, which is at `revision`, can still read a revision that it should have
+    /// compacted.
     async fn check_compaction(&self, revision: i64) {
         let mut checked_at = self.compaction_checked_at.lock().await;
         let now = server::now();

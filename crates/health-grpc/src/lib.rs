@@ -1,4 +1,5 @@
-//! Implements the standard gRPC health service, `grpc.health.v1.Health`, for [tonic](https://docs.rs/tonic) servers.
+//! Implements the standard gRPC health service, `grpc.health.v1.Health`, for
+//! [tonic](https://docs.rs/tonic) servers.
 //!
 //! The statuses follow the node's checks and its shutdown, so you never have to set them by hand.
 //!
@@ -25,17 +26,19 @@
 //! | `startup` | the node has finished starting |
 //! | the name of a [group](health_core::Group) | the group is healthy or degraded, and the node is not starting, stopping or in maintenance |
 //!
-//! If a group has the name of a probe, the group takes precedence. But `liveness` still fails whenever the probe fails,
-//! and its group does not count during startup, maintenance and shutdown.
+//! If a group has the name of a probe, the group takes precedence. But `liveness` still fails
+//! whenever the probe fails, and its group does not count during startup, maintenance and shutdown.
 //!
-//! `List` returns all of these services. `Watch` sends the current status immediately, and each change within 250 ms. For
-//! an unknown service, `Check` fails with `NOT_FOUND`, and `Watch` sends `SERVICE_UNKNOWN` until the group is added.
+//! `List` returns all of these services. `Watch` sends the current status immediately, and each
+//! change within 250 ms. For an unknown service, `Check` fails with `NOT_FOUND`, and `Watch` sends
+//! `SERVICE_UNKNOWN` until the group is added.
 //!
 //! Watching clients receive `NOT_SERVING` when a shutdown begins. Their streams end at
-//! [`close_streams`](health_core::Health::close_streams), because tonic would otherwise wait for them.
+//! [`close_streams`](health_core::Health::close_streams), because tonic would otherwise wait for
+//! them.
 //!
-//! The guide "tonic", `docs/tonic.md` in the repository, covers the shutdown, endless streams, Kubernetes, reflection
-//! and tonic versions before 0.14.
+//! The guide "tonic", `docs/tonic.md` in the repository, covers the shutdown, endless streams,
+//! Kubernetes, reflection and tonic versions before 0.14.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod messages;

@@ -46,8 +46,8 @@ fn status(health: &Health, service: &str) -> ServingStatus {
     }
 }
 
-/// Whether a group named `liveness` decides. It must not hide a failure of the probe, or cause a restart during
-/// startup, maintenance or shutdown.
+/// Whether a group named `liveness` decides. It must not hide a failure of the probe, or cause a
+/// restart during startup, maintenance or shutdown.
 fn liveness_group_counts(health: &Health) -> bool {
     let readiness = health.verdict(Probe::Ready).status;
     health.verdict(Probe::Live).passing
@@ -110,7 +110,8 @@ impl Watch {
             if self.is_closed {
                 return None;
             }
-            // The status is read once more after the end, so that the client learns of the shutdown.
+            // The status is read once more after the end, so that the client learns of the
+            // shutdown.
             let closed = timeout(WATCH_INTERVAL, self.health.streams_closed()).await;
             self.is_closed = closed.is_ok();
         }

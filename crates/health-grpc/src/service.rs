@@ -21,8 +21,8 @@ const MAX_REQUEST: usize = 4096;
 
 /// Implements `grpc.health.v1.Health` for a node.
 ///
-/// Pass it to `add_service` of a tonic server. The [crate documentation](crate) lists the service names that clients
-/// can ask for. Clones are cheap.
+/// Pass it to `add_service` of a tonic server. The [crate documentation](crate) lists the service
+/// names that clients can ask for. Clones are cheap.
 ///
 /// # Examples
 ///

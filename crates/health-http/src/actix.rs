@@ -1,4 +1,5 @@
-//! Mounts health in an [actix-web](https://docs.rs/actix-web) application, on the application's own port.
+//! Mounts health in an [actix-web](https://docs.rs/actix-web) application, on the application's own
+//! port.
 
 mod convert;
 mod drain;
@@ -13,18 +14,20 @@ use actix_web::{Error, HttpResponse};
 use crate::service::HealthService;
 use crate::startup;
 
-/// Serves the [health endpoints](crate), and prepares the application's requests for a graceful shutdown.
+/// Serves the [health endpoints](crate), and prepares the application's requests for a graceful
+/// shutdown.
 ///
-/// Pass it to the last call of `App::wrap`, so that the endpoints bypass other middleware, such as authentication.
-/// They take precedence over scopes and wildcard routes. If the application has a route with exactly the same path, it
-/// keeps that route, and a warning is logged.
+/// Pass it to the last call of `App::wrap`, so that the endpoints bypass other middleware, such as
+/// authentication. They take precedence over scopes and wildcard routes. If the application has a
+/// route with exactly the same path, it keeps that route, and a warning is logged.
 ///
-/// Until `health-shutdown`'s startup tasks have succeeded, the application's routes respond with 503 and
-/// `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if the application serves them.
+/// Until `health-shutdown`'s startup tasks have succeeded, the application's routes respond with
+/// 503 and `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if
+/// the application serves them.
 ///
-/// During a shutdown, the middleware closes connections and ends the silent event streams of `GET` requests, as
-/// [`DrainLayer`](crate::DrainLayer) does. `health-shutdown`'s `Shutdown::serve_actix` waits for the requests that
-/// pass through it.
+/// During a shutdown, the middleware closes connections and ends the silent event streams of `GET`
+/// requests, as [`DrainLayer`](crate::DrainLayer) does. `health-shutdown`'s `Shutdown::serve_actix`
+/// waits for the requests that pass through it.
 ///
 /// # Examples
 ///
@@ -52,7 +55,8 @@ impl HealthMiddleware {
         }
     }
 
-    /// The response of an endpoint, or a refusal during the startup; `None` if the request is for the application.
+    /// The response of an endpoint, or a refusal during the startup; `None` if the request is for
+    /// the application.
     fn respond(&self, request: &ServiceRequest) -> Option<HttpResponse> {
         let path = request.match_info().unprocessed();
         let health = self.service.health();

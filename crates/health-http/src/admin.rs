@@ -8,19 +8,22 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Every node has the `maintenance` command. Extensions add [more](health_core::extension::Command).
+//! Every node has the `maintenance` command. Extensions add
+//! [more](health_core::extension::Command).
 //!
 //! # Protocol
 //!
-//! A request is `POST /commands/NAME` with a bearer token, and a JSON object of at most 512 KiB as the arguments.
-//! The response is 200 with the result, or `{"error": REASON}` with 401 (token), 403 (role), 404 (no such command),
-//! 400, 408 or 413 (body), 409 (refused or failed) or 429 (32 commands are running).
+//! A request is `POST /commands/NAME` with a bearer token, and a JSON object of at most 512 KiB as
+//! the arguments. The response is 200 with the result, or `{"error": REASON}` with 401 (token), 403
+//! (role), 404 (no such command), 400, 408 or 413 (body), 409 (refused or failed) or 429 (32
+//! commands are running).
 //!
-//! A command that requires more than the `viewer` role is recorded in the audit log before it acts, and again with
-//! its result. It keeps running if the client disconnects. Every command is cancelled after 4 minutes.
+//! A command that requires more than the `viewer` role is recorded in the audit log before it acts,
+//! and again with its result. It keeps running if the client disconnects. Every command is
+//! cancelled after 4 minutes.
 //!
-//! The `health_admin_refused_tokens_total` metric counts the responses with 401. The 1st, 10th, 100th and so on is
-//! logged as a warning, and otherwise one in 10 minutes.
+//! The `health_admin_refused_tokens_total` metric counts the responses with 401. The 1st, 10th,
+//! 100th and so on is logged as a warning, and otherwise one in 10 minutes.
 
 mod operators;
 mod refusals;
@@ -88,11 +91,12 @@ pub struct AdminServer {
 impl AdminServer {
     /// Creates a server that accepts the operators listed in the file at `operators`.
     ///
-    /// Each line of the file is `NAME ROLE TOKEN`, and `#` starts a comment. The role is `viewer`, `operator` or
-    /// `admin`. A token must have at least 16 bytes.
+    /// Each line of the file is `NAME ROLE TOKEN`, and `#` starts a comment. The role is `viewer`,
+    /// `operator` or `admin`. A token must have at least 16 bytes.
     ///
-    /// The file is read for each request, so a change applies immediately. A line that becomes malformed grants no
-    /// access, and neither does a file that becomes unreadable. Both log a warning.
+    /// The file is read for each request, so a change applies immediately. A line that becomes
+    /// malformed grants no access, and neither does a file that becomes unreadable. Both log a
+    /// warning.
     pub fn new(health: &Health, operators: impl Into<PathBuf>) -> Self {
         Self {
             health: health.clone(),
@@ -103,8 +107,9 @@ impl AdminServer {
 
     /// Serves HTTPS with a certificate chain and its private key, both in PEM.
     ///
-    /// This is required unless the address is loopback or a Unix socket. It needs a crypto provider: enable the
-    /// `ring` or `aws-lc-rs` feature, or install one for the process first. [`serve`](Self::serve) reports any problem.
+    /// This is required unless the address is loopback or a Unix socket. It needs a crypto
+    /// provider: enable the `ring` or `aws-lc-rs` feature, or install one for the process first.
+    /// [`serve`](Self::serve) reports any problem.
     pub fn tls(mut self, chain: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Self {
         self.tls = Some(tls_config(chain.as_ref(), key.as_ref()));
         self
@@ -112,12 +117,14 @@ impl AdminServer {
 
     /// Binds `address`, and starts serving in the background on the current tokio runtime.
     ///
-    /// The addresses and the connection limits are those of a [`HealthServer`](crate::HealthServer).
+    /// The addresses and the connection limits are those of a
+    /// [`HealthServer`](crate::HealthServer).
     ///
     /// # Errors
     ///
-    /// Fails if the certificate, its key or the operators file is invalid, if the address cannot be bound, or outside
-    /// a tokio runtime. Without [TLS](Self::tls), it also fails unless the address is loopback or a Unix socket.
+    /// Fails if the certificate, its key or the operators file is invalid, if the address cannot be
+    /// bound, or outside a tokio runtime. Without [TLS](Self::tls), it also fails unless the
+    /// address is loopback or a Unix socket.
     pub fn serve(self, address: impl ToAddress) -> Result<ServerHandle, AdminError> {
         let tls = self.tls.transpose().map_err(AdminError::Tls)?;
         let path = self.operators;

@@ -52,34 +52,38 @@ const PATHS: [&str; 33] = [
 ///
 /// This trait is sealed: it cannot be implemented outside this crate.
 pub trait RouterExt: sealed::Sealed {
-    /// Adds the [health endpoints](crate), and prepares the application's routes for a graceful shutdown, as
-    /// [`DrainLayer`] does.
+    /// Adds the [health endpoints](crate), and prepares the application's routes for a graceful
+    /// shutdown, as [`DrainLayer`] does.
     ///
     /// Pass `&health` to serve `/health` and the probes, which then show only the status. Pass a
     /// [`HealthService::builder`] to set a prefix or a token, or to show the details.
     ///
-    /// Call this last, after the routes, the layers and the `fallback`. Like [`Router::layer`], it applies to what the
-    /// router has so far: those routes are drained, and those layers, such as authentication, do not apply to the
-    /// endpoints. `app.merge(Router::new().with_health(..))` therefore serves the endpoints, but does not drain the
-    /// routes of `app`. `with_state` may come before or after this call.
+    /// Call this last, after the routes, the layers and the `fallback`. Like [`Router::layer`], it
+    /// applies to what the router has so far: those routes are drained, and those layers, such as
+    /// authentication, do not apply to the endpoints. `app.merge(Router::new().with_health(..))`
+    /// therefore serves the endpoints, but does not drain the routes of `app`. `with_state` may
+    /// come before or after this call.
     ///
-    /// Until `health-shutdown`'s startup tasks have succeeded, the application's routes respond with 503 and
-    /// `Retry-After`. The paths of the probes are exempt, with or without the prefix, even if the application serves
-    /// them.
+    /// Until `health-shutdown`'s startup tasks have succeeded, the application's routes respond
+    /// with 503 and `Retry-After`. The paths of the probes are exempt, with or without the prefix,
+    /// even if the application serves them.
     ///
-    /// If the application has a plain `GET` route at the path of an endpoint, it keeps that route, and the first request
-    /// to it logs a warning.
+    /// If the application has a plain `GET` route at the path of an endpoint, it keeps that route,
+    /// and the first request to it logs a warning.
     ///
     /// # Panics
     ///
-    /// Panics if the router already handles all methods at the path of an endpoint. That is the case with:
+    /// Panics if the router already handles all methods at the path of an endpoint. That is the
+    /// case with:
     ///
     /// - an `any` route, `route_service` or `nest_service` at that path;
-    /// - a route at that path that has a fallback, such as the router's `method_not_allowed_fallback`;
+    /// - a route at that path that has a fallback, such as the router's
+    ///   `method_not_allowed_fallback`;
     /// - an earlier call of `with_health`.
     ///
-    /// The message is axum's, usually "Cannot merge two `MethodRouter`s that both have a fallback". Remove the route, or
-    /// move the built-in paths under a [prefix](crate::HealthServiceBuilder::prefix).
+    /// The message is axum's, usually "Cannot merge two `MethodRouter`s that both have a fallback".
+    /// Remove the route, or move the built-in paths under a
+    /// [prefix](crate::HealthServiceBuilder::prefix).
     ///
     /// # Examples
     ///
@@ -115,12 +119,14 @@ impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {
         });
         let mut drain = DrainLayer::new(service.health());
         drain.endpoints = Some(service.clone());
-        // Each call of `Router::layer` makes every request clone the application's layers once more. So there is only
-        // one, and the routes below, which it does not reach, are drained separately.
+        // Each call of `Router::layer` makes every request clone the application's layers once
+        // more. So there is only one, and the routes below, which it does not reach, are drained
+        // separately.
         let mut router = self.layer((drain.clone(), warn));
         for path in paths(&service) {
             if service.is_mounted_at(&path) {
-                // Unlike `get_service`, this yields to a `GET` route of the application instead of panicking.
+                // Unlike `get_service`, this yields to a `GET` route of the application instead of
+                // panicking.
                 router = router.route(&path, any_service(drain.layer(service.clone())));
             }
         }
@@ -128,7 +134,8 @@ impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {
     }
 }
 
-/// The paths that `service` may serve. A custom path may repeat a built-in one, and axum accepts each only once.
+/// The paths that `service` may serve. A custom path may repeat a built-in one, and axum accepts
+/// each only once.
 fn paths(service: &HealthService) -> BTreeSet<String> {
     let built_in = PATHS.map(|path| format!("{}{path}", service.prefix()));
     service.custom_paths().cloned().chain(built_in).collect()

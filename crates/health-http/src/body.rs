@@ -11,7 +11,8 @@ use crate::events::EventStream;
 
 /// The body of a response from a [`HealthService`](crate::HealthService).
 ///
-/// It implements [`http_body::Body`], and holds either a complete document or the stream of `/health/events`.
+/// It implements [`http_body::Body`], and holds either a complete document or the stream of
+/// `/health/events`.
 #[derive(Debug)]
 pub struct Body(Kind);
 

@@ -1,4 +1,5 @@
-//! The tower layer that refuses requests while a node starts, and releases connections while it shuts down.
+//! The tower layer that refuses requests while a node starts, and releases connections while it
+//! shuts down.
 
 use std::pin::Pin;
 use std::sync::Once;
@@ -22,19 +23,21 @@ const MAX_SILENCE: Duration = Duration::from_secs(2);
 
 /// Prepares a tower service for a slow start and a graceful shutdown.
 ///
-/// Add this layer to a tonic or plain hyper server. `with_health` in axum and `HealthMiddleware` in actix-web already
-/// do the same.
+/// Add this layer to a tonic or plain hyper server. `with_health` in axum and `HealthMiddleware` in
+/// actix-web already do the same.
 ///
-/// - Until `health-shutdown`'s startup tasks have succeeded, requests get 503 with `Retry-After`. The gRPC health
-///   service is exempt, and so is a `GET` of a path that ends like a probe's, such as `/internal/livez`. On its own,
-///   this layer does not know a path that you add with [`probe_at`](crate::HealthServiceBuilder::probe_at), and refuses
-///   it like any other.
-/// - While the node is stopping, each HTTP/1 response has `Connection: close`. Clients then open new connections,
-///   which the load balancer sends elsewhere. Without it a client may send a request on a connection that the server
-///   is closing, and lose it. HTTP/2 uses `GOAWAY` instead. Upgrades and `CONNECT` tunnels are not affected.
-/// - Once [intake has stopped](Health::streams_closed), the response to a `GET` of type `text/event-stream` ends when
-///   it has sent no event for 2 s, and an `EventSource` reconnects elsewhere. Keep-alive comments are not events. A busy
-///   stream may finish, and so may the response to any other method, because its client would not reconnect.
+/// - Until `health-shutdown`'s startup tasks have succeeded, requests get 503 with `Retry-After`.
+///   The gRPC health service is exempt, and so is a `GET` of a path that ends like a probe's, such
+///   as `/internal/livez`. On its own, this layer does not know a path that you add with
+///   [`probe_at`](crate::HealthServiceBuilder::probe_at), and refuses it like any other.
+/// - While the node is stopping, each HTTP/1 response has `Connection: close`. Clients then open
+///   new connections, which the load balancer sends elsewhere. Without it a client may send a
+///   request on a connection that the server is closing, and lose it. HTTP/2 uses `GOAWAY` instead.
+///   Upgrades and `CONNECT` tunnels are not affected.
+/// - Once [intake has stopped](Health::streams_closed), the response to a `GET` of type
+///   `text/event-stream` ends when it has sent no event for 2 s, and an `EventSource` reconnects
+///   elsewhere. Keep-alive comments are not events. A busy stream may finish, and so may the
+///   response to any other method, because its client would not reconnect.
 ///
 /// # Examples
 ///
@@ -170,10 +173,11 @@ pub(crate) struct SilenceTimer {
 }
 
 impl SilenceTimer {
-    /// A timer for the response to a request with this `method`; `None` unless that is the event stream of a `GET`.
+    /// A timer for the response to a request with this `method`; `None` unless that is the event
+    /// stream of a `GET`.
     ///
-    /// Only `EventSource` reconnects, and it always sends `GET`. Any other client would mistake the cut stream for
-    /// a complete response.
+    /// Only `EventSource` reconnects, and it always sends `GET`. Any other client would mistake the
+    /// cut stream for a complete response.
     pub(crate) fn new(health: Health, method: &str, content_type: &[u8]) -> Option<Self> {
         let essence = content_type
             .split(|byte| *byte == b';')
@@ -188,7 +192,8 @@ impl SilenceTimer {
         })
     }
 
-    /// Passes on `next`, the result of polling the stream, or ends the stream. `data` returns the bytes of an item.
+    /// Passes on `next`, the result of polling the stream, or ends the stream. `data` returns the
+    /// bytes of an item.
     pub(crate) fn limit<T, E>(
         &mut self,
         cx: &mut Context<'_>,

@@ -1,7 +1,7 @@
 //! The wire formats: one file each, and the table of all.
 //!
-//! A new format is a file in `formats`, its `mod` line, and its line in the table. The tests then cover it;
-//! `UPDATE_GOLDEN=1 cargo test -p health-http golden` writes its golden file.
+//! A new format is a file in `formats`, its `mod` line, and its line in the table. The tests then
+//! cover it; `UPDATE_GOLDEN=1 cargo test -p health-http golden` writes its golden file.
 
 mod actuator;
 mod components;
@@ -31,7 +31,8 @@ macro_rules! table {
         }
 
         impl Format {
-            /// Lists all formats. If several have the same content type, `Accept` selects the first.
+            /// Lists all formats. If several have the same content type, `Accept` selects the
+            /// first.
             pub const ALL: &[Self] = &[$(Self::$format),+];
 
             const fn definition(self) -> &'static Definition {
@@ -53,9 +54,11 @@ table! {
     Actuator = actuator,
     /// The plain text of Kubernetes' own servers, as in `ok`. Its name is `kubernetes`.
     Kubernetes = kubernetes,
-    /// JSON in which each component is `ready`, `affected` or `not_ready`. Its name is `components`.
+    /// JSON in which each component is `ready`, `affected` or `not_ready`. Its name is
+    /// `components`.
     Components = components,
-    /// Eclipse MicroProfile Health's JSON, as in `{"status":"UP","checks":[]}`. Its name is `microprofile`.
+    /// Eclipse MicroProfile Health's JSON, as in `{"status":"UP","checks":[]}`. Its name is
+    /// `microprofile`.
     MicroProfile = microprofile,
 }
 
@@ -107,10 +110,12 @@ pub(crate) struct Subject<'a> {
     pub(crate) status: NodeStatus,
     /// Whether the status code is 200.
     pub(crate) passing: bool,
-    /// The status in a sentence, such as `all 5 checks healthy`; `None` if the client may see the status only.
+    /// The status in a sentence, such as `all 5 checks healthy`; `None` if the client may see the
+    /// status only.
     pub(crate) message: Option<&'a str>,
     /// The checks and the identity of the node; `None` if the client may not see them. Only the
-    /// Kubernetes format has them for a probe: kubelet reads 10 KiB of a response, Consul keeps 4 KiB.
+    /// Kubernetes format has them for a probe: kubelet reads 10 KiB of a response, Consul keeps
+    /// 4 KiB.
     pub(crate) report: Option<&'a Report>,
     /// The uptime of the node at the time of the request.
     pub(crate) uptime: Duration,

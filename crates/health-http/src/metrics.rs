@@ -1,8 +1,8 @@
 //! The metrics of a node, as plain data and for the metrics library that the application uses.
 //!
-//! [`collect`] returns all of them. `/metrics` and `HealthCollector` (`prometheus` feature), `publish` (`metrics` or
-//! `metrics024` feature) and [`observe`] (for OpenTelemetry) are built on it, so they have the same names and
-//! labels.
+//! [`collect`] returns all of them. `/metrics` and `HealthCollector` (`prometheus` feature),
+//! `publish` (`metrics` or `metrics024` feature) and [`observe`] (for OpenTelemetry) are built on
+//! it, so they have the same names and labels.
 //!
 //! | metric | type | value |
 //! |---|---|---|
@@ -25,10 +25,10 @@
 //! | `health_http_connections_timed_out_total{bound}` | counter | connections closed at a time limit |
 //! | `health_http_accept_failures_total` | counter | failures to accept a connection |
 //!
-//! The status of a check that is switched off is `disabled`. A check has a score only while it is enabled and has a
-//! result. A check that is unregistered has no series, and the counters of a check that is replaced start at 0. Each
-//! [extension](health_core::extension), such as a shutdown manager, a lag monitor or a cluster, adds the metrics that
-//! its crate lists.
+//! The status of a check that is switched off is `disabled`. A check has a score only while it is
+//! enabled and has a result. A check that is unregistered has no series, and the counters of a
+//! check that is replaced start at 0. Each [extension](health_core::extension), such as a shutdown
+//! manager, a lag monitor or a cluster, adds the metrics that its crate lists.
 
 #[cfg(any(feature = "metrics", feature = "metrics024"))]
 mod facade;
@@ -58,8 +58,8 @@ const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// Use this to feed a metrics library that this crate has no integration for. It runs no check.
 ///
-/// Each name occurs once. A metric that has no series at the moment is included without samples. An invalid or
-/// duplicate series of an extension is left out, with one warning.
+/// Each name occurs once. A metric that has no series at the moment is included without samples. An
+/// invalid or duplicate series of an extension is left out, with one warning.
 ///
 /// # Examples
 ///
@@ -82,10 +82,12 @@ pub fn collect(health: &Health) -> Vec<Metric> {
 
 /// Calls `register` once for each metric, with a function that reads the metric's current samples.
 ///
-/// Use this for a library that creates its instruments first and reads them through callbacks, such as OpenTelemetry.
+/// Use this for a library that creates its instruments first and reads them through callbacks, such
+/// as OpenTelemetry.
 ///
-/// The existing metrics are registered before this returns. A dedicated thread registers those of a later extension
-/// within a second, and exits after the node is dropped. Each read costs one [`collect`].
+/// The existing metrics are registered before this returns. A dedicated thread registers those of a
+/// later extension within a second, and exits after the node is dropped. Each read costs one
+/// [`collect`].
 ///
 /// # Errors
 ///
@@ -205,7 +207,8 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
         let impact = check.spec().impact().as_str();
         ([check.name(), impact, status_label(check)], 1.0)
     });
-    // The score is 0 while the check is disabled or waiting for evidence, which would raise false alerts.
+    // The score is 0 while the check is disabled or waiting for evidence, which would raise false
+    // alerts.
     let scores = checks
         .iter()
         .filter(|check| check.is_enabled() && check.cause() != Cause::Pending)

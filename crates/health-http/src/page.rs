@@ -16,8 +16,8 @@ const MARKUP: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
 const SCRIPT: &str = include_str!("page/page.js");
 
-/// Allows only the document's own style and script, by their SHA-256. After a change of either, a test
-/// prints the new hashes.
+/// Allows only the document's own style and script, by their SHA-256. After a change of either, a
+/// test prints the new hashes.
 const POLICY: &str = "default-src 'none'; \
     style-src 'sha256-0uGje5hiXc1zsUfDvJY5RyXljwD1CvQgOt1Q8+xt3IA='; \
     script-src 'sha256-Y6rdUTkucgZr6CKTluvajs/1gqo4/69pzKZe+YtpohA='; \

@@ -21,7 +21,8 @@ pub(crate) fn admits(
         || startup_gate(health).try_open()
 }
 
-/// Whether `path` is that of one of the `endpoints`, or of a probe that the application may serve itself.
+/// Whether `path` is that of one of the `endpoints`, or of a probe that the application may serve
+/// itself.
 fn is_health_path(endpoints: Option<&HealthService>, path: &str) -> bool {
     if let Some(endpoints) = endpoints {
         return endpoints.is_mounted_at(path) || is_probe(path);
@@ -39,13 +40,15 @@ fn is_probe(path: &str) -> bool {
     }
 }
 
-/// The response to a request that is not admitted. It has no body, which a gRPC client would try to decode.
+/// The response to a request that is not admitted. It has no body, which a gRPC client would try to
+/// decode.
 pub(crate) fn unavailable<B: Default>() -> Response<B> {
     let mut response = Response::default();
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     let seconds = HeaderValue::from_static("5");
     response.headers_mut().insert(RETRY_AFTER, seconds);
-    // Otherwise a check of the error rate would count it, and keep the node unready after the start.
+    // Otherwise a check of the error rate would count it, and keep the node unready after the
+    // start.
     response.extensions_mut().insert(HealthResponse);
     response
 }

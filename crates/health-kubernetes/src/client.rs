@@ -5,16 +5,18 @@ use health_core::integration::error_chain;
 use kube::config::KubeconfigError;
 use kube::{Client, Config};
 
-/// Creates a client from `KUBECONFIG` or `~/.kube/config`, or else from the pod's service account. Sends no request.
+/// Creates a client from `KUBECONFIG` or `~/.kube/config`, or else from the pod's service account.
+/// Sends no request.
 ///
-/// [`Client::try_default`] panics if the program links two rustls crypto providers and has installed neither. So this
-/// function installs the one selected by the `aws-lc-rs` or `ring` feature, unless a provider is installed already. The
-/// client does not retry requests, because the cluster does. Cancel safe.
+/// [`Client::try_default`] panics if the program links two rustls crypto providers and has
+/// installed neither. So this function installs the one selected by the `aws-lc-rs` or `ring`
+/// feature, unless a provider is installed already. The client does not retry requests, because the
+/// cluster does. Cancel safe.
 ///
 /// # Errors
 ///
-/// Fails if neither feature is enabled, if there is neither a kubeconfig nor a mounted service account, or if their
-/// content is invalid.
+/// Fails if neither feature is enabled, if there is neither a kubeconfig nor a mounted service
+/// account, or if their content is invalid.
 ///
 /// # Examples
 ///

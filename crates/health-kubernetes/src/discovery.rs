@@ -12,12 +12,12 @@ use kube::{Api, Client};
 
 use crate::error::explain;
 
-/// Discovers the pods of a Service, so that the cluster can report a pod that has not joined. It needs a
-/// [permission](crate#permissions).
+/// Discovers the pods of a Service, so that the cluster can report a pod that has not joined. It
+/// needs a [permission](crate#permissions).
 ///
-/// A pod is expected from the moment it has an address until it terminates, whether it is ready or not. Its name is
-/// its host name, which is the default node id and usually the pod's name. With `hostNetwork`, set the node id to the
-/// pod's name.
+/// A pod is expected from the moment it has an address until it terminates, whether it is ready or
+/// not. Its name is its host name, which is the default node id and usually the pod's name. With
+/// `hostNetwork`, set the node id to the pod's name.
 ///
 /// # Examples
 ///
@@ -45,7 +45,8 @@ impl EndpointSlices {
         }
     }
 
-    /// Sets the namespace of the Service. The default is the client's, which in a pod is the pod's namespace.
+    /// Sets the namespace of the Service. The default is the client's, which in a pod is the pod's
+    /// namespace.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.namespace = namespace.into();
         self

@@ -1,4 +1,5 @@
-//! Runs a [`health_cluster`] on the Kubernetes API, so that the pods of a service can elect a leader without a database.
+//! Runs a [`health_cluster`] on the Kubernetes API, so that the pods of a service can elect a
+//! leader without a database.
 //!
 //! ```no_run
 //! use health_cluster::Cluster;
@@ -17,7 +18,8 @@
 //!
 //! # Permissions
 //!
-//! The pods' service account needs these permissions. If one is missing, the error names its verb and resource.
+//! The pods' service account needs these permissions. If one is missing, the error names its verb
+//! and resource.
 //!
 //! | resource | verbs | needed for |
 //! |---|---|---|
@@ -25,16 +27,17 @@
 //! | `configmaps` | get, list, create, patch, delete | shared configuration and the audit log |
 //! | `endpointslices` in `discovery.k8s.io` | list | [`EndpointSlices`] |
 //!
-//! The repository has a Role for each row in `docs/operations`. **A Role applies to the whole namespace**, so it also
-//! grants access to the objects of other programs there.
+//! The repository has a Role for each row in `docs/operations`. **A Role applies to the whole
+//! namespace**, so it also grants access to the objects of other programs there.
 //!
 //! # Features
 //!
-//! `k8s-openapi` requires a program to select exactly one API version. The default `latest` feature selects the newest,
-//! so disable it if your service selects another. This crate sends the same requests with every version.
+//! `k8s-openapi` requires a program to select exactly one API version. The default `latest` feature
+//! selects the newest, so disable it if your service selects another. This crate sends the same
+//! requests with every version.
 //!
-//! [`infer_client`] needs `ring` or `aws-lc-rs`, which also enable rustls in `kube`. The service's own client needs
-//! neither.
+//! [`infer_client`] needs `ring` or `aws-lc-rs`, which also enable rustls in `kube`. The service's
+//! own client needs neither.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod client;

@@ -48,7 +48,8 @@ fn group(key: &str) -> String {
     label(key.split_once('/').map_or(key, |(group, _)| group))
 }
 
-/// A DNS label that is unique to `text`: the text itself if possible, or else its words, `--` and its hash.
+/// A DNS label that is unique to `text`: the text itself if possible, or else its words, `--` and
+/// its hash.
 fn label(text: &str) -> String {
     let words = text.split(|character: char| !character.is_ascii_alphanumeric());
     let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
@@ -102,7 +103,8 @@ fn leader_spec(lease_record: &[u8], now: &MicroTime) -> Value {
     })
 }
 
-/// The key and the record in `object`. `None` for a foreign or damaged object, and for a copy under another name.
+/// The key and the record in `object`. `None` for a foreign or damaged object, and for a copy under
+/// another name.
 pub(crate) fn decode(cluster: &str, object: &DynamicObject) -> Option<(String, Record)> {
     let annotations = object.annotations();
     let key = annotations.get(KEY)?;

@@ -21,14 +21,17 @@ const WRITE_ID: &str = "health-cluster/write-id";
 
 /// A cluster store that keeps its records as objects in one namespace.
 ///
-/// Use it to elect a leader among pods that have no database. It needs [permissions](crate#permissions).
+/// Use it to elect a leader among pods that have no database. It needs
+/// [permissions](crate#permissions).
 ///
-/// Shared configuration and the audit log are ConfigMaps; all other records are Leases. The objects of a cluster named
-/// `shop` are named `health.shop.*`, and have the `health-cluster/name=shop` label.
+/// Shared configuration and the audit log are ConfigMaps; all other records are Leases. The objects
+/// of a cluster named `shop` are named `health.shop.*`, and have the `health-cluster/name=shop`
+/// label.
 ///
-/// The default lease is 15 s and the interval 5 s, so a member of a quiet cluster sends less than one request a second.
-/// The leader keeps its epoch through an outage of the API server of up to about 7 s. The cluster times out and retries
-/// the calls; the store does neither. The leader deletes the Lease of a crashed pod after 10 minutes.
+/// The default lease is 15 s and the interval 5 s, so a member of a quiet cluster sends less than
+/// one request a second. The leader keeps its epoch through an outage of the API server of up to
+/// about 7 s. The cluster times out and retries the calls; the store does neither. The leader
+/// deletes the Lease of a crashed pod after 10 minutes.
 ///
 /// kube logs each failed request as well, which the `kube_client=off` filter suppresses.
 ///
@@ -50,9 +53,11 @@ pub struct KubernetesStore {
 }
 
 impl KubernetesStore {
-    /// Creates the store of the cluster with this name. Services that share a namespace need different names.
+    /// Creates the store of the cluster with this name. Services that share a namespace need
+    /// different names.
     ///
-    /// Any name works. Unless it is lowercase words with single hyphens, objects show it with a hash appended.
+    /// Any name works. Unless it is lowercase words with single hyphens, objects show it with a
+    /// hash appended.
     pub fn new(client: Client, cluster: impl Into<String>) -> Self {
         Self {
             namespace: client.default_namespace().to_owned(),
@@ -61,8 +66,9 @@ impl KubernetesStore {
         }
     }
 
-    /// Sets the namespace of the objects. The default is the client's, which in a pod is the pod's namespace. A
-    /// separate namespace keeps the store's Role away from the objects of other programs.
+    /// Sets the namespace of the objects. The default is the client's, which in a pod is the pod's
+    /// namespace. A separate namespace keeps the store's Role away from the objects of other
+    /// programs.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.namespace = namespace.into();
         self
@@ -137,7 +143,8 @@ impl Store for KubernetesStore {
             ("create", api.create(&PostParams::default(), &object).await)
         };
         let written = match written.map_err(|error| self.explain(verb, key, error)) {
-            // The service's client may retry after a 503 or 504. Its second attempt then conflicts with its first.
+            // The service's client may retry after a 503 or 504. Its second attempt then conflicts
+            // with its first.
             Err(StoreError::Conflict) => match self.read(key).await? {
                 Some(found) if found.annotations().get(WRITE_ID) == Some(&id) => found,
                 _ => return Err(StoreError::Conflict),
@@ -159,8 +166,8 @@ impl Store for KubernetesStore {
             .map_err(|error| self.explain("delete", key, error))
     }
 
-    /// The read interval is the same as client-go's. A single successor sends the most requests a second:
-    /// 0.5 for the lease, 0.4 for heartbeats, and 0.02 for discovery.
+    /// The read interval is the same as client-go's. A single successor sends the most requests a
+    /// second: 0.5 for the lease, 0.4 for heartbeats, and 0.02 for discovery.
     fn timings(&self) -> Timings {
         let mut timings = Timings::default();
         timings.interval = Duration::from_secs(5);

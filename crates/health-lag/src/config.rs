@@ -6,10 +6,12 @@ use health_core::integration::duration::deserialize as duration;
 use serde::Deserialize;
 
 /// The options of a [`Poller`](crate::Poller) in the service's configuration. Pass them to
-/// [`Poller::configure`](crate::Poller::configure), so that operators can change them without a new build.
+/// [`Poller::configure`](crate::Poller::configure), so that operators can change them without a new
+/// build.
 ///
-/// The keys are `interval`, `timeout` and `min_followers`, which replaces the [number](crate::Expected::AtLeast) that
-/// the source was given. A missing key changes nothing, and an unknown key is an error.
+/// The keys are `interval`, `timeout` and `min_followers`, which replaces the
+/// [number](crate::Expected::AtLeast) that the source was given. A missing key changes nothing, and
+/// an unknown key is an error.
 ///
 /// # Examples
 ///

@@ -1,7 +1,9 @@
-//! Measures replication lag in seconds, predicts it by linear regression, and helps a service to act on it.
+//! Measures replication lag in seconds, predicts it by linear regression, and helps a service to
+//! act on it.
 //!
-//! Databases often report lag in bytes or entries, which does not tell you how stale a replica is. This crate turns log
-//! positions into a time: the age of the oldest entry that a *follower* has not yet applied from its *leader*.
+//! Databases often report lag in bytes or entries, which does not tell you how stale a replica is.
+//! This crate turns log positions into a time: the age of the oldest entry that a *follower* has
+//! not yet applied from its *leader*.
 //!
 //! ```
 //! use health_core::Health;
@@ -25,13 +27,14 @@
 //! # Ok(()) }
 //! ```
 //!
-//! A node has one [`LagMonitor`]. It adds a [check](#the-check), [metrics](#metrics) and a section of the status page to
-//! the node, logs its alerts, and stops when the node stops. Set its limits with [`LagOptions`], per follower if needed.
+//! A node has one [`LagMonitor`]. It adds a [check](#the-check), [metrics](#metrics) and a section
+//! of the status page to the node, logs its alerts, and stops when the node stops. Set its limits
+//! with [`LagOptions`], per follower if needed.
 //!
 //! # Sources
 //!
-//! Instead of pushing positions, you can have the monitor [poll](LagMonitor::poll) a [`LagSource`]. `health-postgres`,
-//! `health-mysql` and `health-redis` provide sources behind their `lag` feature.
+//! Instead of pushing positions, you can have the monitor [poll](LagMonitor::poll) a [`LagSource`].
+//! `health-postgres`, `health-mysql` and `health-redis` provide sources behind their `lag` feature.
 //!
 //! ```no_run
 //! use health_lag::{LagMonitor, LagSource};
@@ -45,22 +48,27 @@
 //! # Ok(()) }
 //! ```
 //!
-//! While a source fails, hangs or panics, its followers have no data, so an outage never looks like zero lag. Likewise, a
-//! follower only counts as caught up with [`Evidence`] from the leader. Without it, the reported lag is a lower bound.
+//! While a source fails, hangs or panics, its followers have no data, so an outage never looks like
+//! zero lag. Likewise, a follower only counts as caught up with [`Evidence`] from the leader.
+//! Without it, the reported lag is a lower bound.
 //!
 //! # Acting on lag
 //!
-//! - [`Throttle::ready`] slows down a bulk writer, such as a backfill, so that the followers keep up.
+//! - [`Throttle::ready`] slows down a bulk writer, such as a backfill, so that the followers keep
+//!   up.
 //! - [`LagMonitor::followers_within`] returns the followers that are fresh enough to serve a read.
-//! - [`Follower::wait_for`] waits until a follower has applied a write, so that a client can read its own writes.
+//! - [`Follower::wait_for`] waits until a follower has applied a write, so that a client can read
+//!   its own writes.
 //!
-//! Statuses and predictions use an estimate of the lag, interpolated between samples. The throttle and read routing use
-//! a proven upper bound instead, because an estimate that is too low would send reads to a stale follower.
+//! Statuses and predictions use an estimate of the lag, interpolated between samples. The throttle
+//! and read routing use a proven upper bound instead, because an estimate that is too low would
+//! send reads to a stale follower.
 //!
 //! # The prediction
 //!
-//! The prediction answers one question: if the lag keeps changing at this rate, when does it become critical? A weighted
-//! linear regression fits a line to the samples `(t, lag)`, and extends it to the [horizon](LagOptions::horizon):
+//! The prediction answers one question: if the lag keeps changing at this rate, when does it become
+//! critical? A weighted linear regression fits a line to the samples `(t, lag)`, and extends it to
+//! the [horizon](LagOptions::horizon):
 //!
 //! ```text
 //! w         = seconds since the previous sample, at most 1; fades beyond a total of 60
@@ -70,27 +78,31 @@
 //! breach in = (critical − mean) / slope − (now − t̄)
 //! ```
 //!
-//! When a CUSUM test on the residuals detects that the rate has changed, the fit starts over. So the prediction holds
-//! steady while the rate does, and follows a change quickly. The `lag_replay` example shows this on a recorded trace.
+//! When a CUSUM test on the residuals detects that the rate has changed, the fit starts over. So
+//! the prediction holds steady while the rate does, and follows a change quickly. The `lag_replay`
+//! example shows this on a recorded trace.
 //!
 //! # The check
 //!
-//! The `lag` check runs every second, and reports the worst follower or source. It can only degrade the node, unless you
-//! make it critical with [`LagMonitor::with_check`]. Its details are the [`FollowerStatus`] of the worst follower.
+//! The `lag` check runs every second, and reports the worst follower or source. It can only degrade
+//! the node, unless you make it critical with [`LagMonitor::with_check`]. Its details are the
+//! [`FollowerStatus`] of the worst follower.
 //!
 //! | the check is | if a follower | or if a source |
 //! |---|---|---|
 //! | unhealthy | has a critical lag or backlog, has stalled, has been stopped for [`LagOptions::silence`], is ahead of its leader, or has no data | has never responded, or has failed or listed too few followers for [`LagOptions::silence`] |
 //! | degraded | is at the warning level, has just stopped, was reset, has an unknown lag, or has no sample from the last poll | failed its last poll, listed too few followers, or named a follower that the monitor refused |
 //!
-//! Each source says which followers are [`Expected`]. The check is healthy without any followers if none are. Until a
-//! critical check has passed once, [`Evidence::Incomplete`] [keeps the node unready](LagMonitor::with_check).
+//! Each source says which followers are [`Expected`]. The check is healthy without any followers if
+//! none are. Until a critical check has passed once, [`Evidence::Incomplete`]
+//! [keeps the node unready](LagMonitor::with_check).
 //!
 //! # The log
 //!
-//! Each [`Alert`] is one line: an error if it is critical, a warning otherwise, and at the info level when it resolves.
-//! A source that starts or stops failing is one line too. The check does not repeat these lines, unless you
-//! make it critical: it then also logs each change of its status, as the reason for a change of readiness.
+//! Each [`Alert`] is one line: an error if it is critical, a warning otherwise, and at the info
+//! level when it resolves. A source that starts or stops failing is one line too. The check does
+//! not repeat these lines, unless you make it critical: it then also logs each change of its
+//! status, as the reason for a change of readiness.
 //!
 //! ```text
 //!  WARN standby is 6.6 s behind (warning at 5 s) alert="lag"
@@ -129,8 +141,8 @@
 //!
 //! # Limits
 //!
-//! - At any sample rate, the monitor needs less than 2 KiB per follower and 16 KiB per leader. A follower with
-//!   [unproven](Sample::unproven) samples needs both.
+//! - At any sample rate, the monitor needs less than 2 KiB per follower and 16 KiB per leader. A
+//!   follower with [unproven](Sample::unproven) samples needs both.
 //! - The monitor logs at most 20 alerts in 10 s.
 //! - After the process has been suspended, followers have no data until their next sample.
 #![cfg_attr(docsrs, feature(doc_cfg))]

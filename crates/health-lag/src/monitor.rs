@@ -29,9 +29,9 @@ const MAX_FOLLOWERS: usize = 100_000;
 
 /// A monitor of the replication lag of any number of followers.
 ///
-/// Create one per node, and then [poll](Self::poll) a source or [register](Self::register_follower) followers and push
-/// their positions. Clones are cheap and share the same monitor. The node owns the monitor, so it keeps running when
-/// you drop a handle.
+/// Create one per node, and then [poll](Self::poll) a source or [register](Self::register_follower)
+/// followers and push their positions. Clones are cheap and share the same monitor. The node owns
+/// the monitor, so it keeps running when you drop a handle.
 ///
 /// The monitor reads tokio's clock, so a test or a replay can pause and advance the time.
 ///
@@ -75,10 +75,11 @@ impl LagMonitor {
         self.shared.now()
     }
 
-    /// Registers a follower whose positions you [push](Follower::push) yourself. It stays registered until
-    /// [`Follower::unregister`] is called.
+    /// Registers a follower whose positions you [push](Follower::push) yourself. It stays
+    /// registered until [`Follower::unregister`] is called.
     ///
-    /// The name must be unique in the monitor, and consist of 1 to 60 characters of `a-z A-Z 0-9 - _ . :`.
+    /// The name must be unique in the monitor, and consist of 1 to 60 characters of
+    /// `a-z A-Z 0-9 - _ . :`.
     ///
     /// # Errors
     ///
@@ -87,12 +88,14 @@ impl LagMonitor {
         self.register(name, None, self.now())
     }
 
-    /// Registers a follower of the named leader. Use it when a leader has several followers: they share the history of
-    /// its positions, so the lag of a new follower is known from its first sample.
+    /// Registers a follower of the named leader. Use it when a leader has several followers: they
+    /// share the history of its positions, so the lag of a new follower is known from its first
+    /// sample.
     ///
     /// # Errors
     ///
-    /// Fails in the same cases as [`register_follower`](Self::register_follower), and if the leader's name is invalid.
+    /// Fails in the same cases as [`register_follower`](Self::register_follower), and if the
+    /// leader's name is invalid.
     pub fn register_follower_of(&self, name: &str, leader: &str) -> Result<Follower, LagError> {
         self.register(name, Some(leader), self.now())
     }
@@ -123,8 +126,8 @@ impl LagMonitor {
         Ok(self.handle(entry))
     }
 
-    /// Returns the follower with this name, or `None` if it is not registered. Use it to get a handle on a polled
-    /// follower, for example to [wait for a write](Follower::wait_for).
+    /// Returns the follower with this name, or `None` if it is not registered. Use it to get a
+    /// handle on a polled follower, for example to [wait for a write](Follower::wait_for).
     pub fn follower(&self, name: &str) -> Option<Follower> {
         let entry = lock(&self.shared.registry).followers.get(name).cloned();
         entry.map(|entry| self.handle(entry))
@@ -132,18 +135,21 @@ impl LagMonitor {
 
     /// Returns all registered followers, sorted by name.
     ///
-    /// A source's followers are missing until its first poll, so a loop over this list does not prove that they have
-    /// caught up. Wait for each [follower](Self::follower) by name instead, and treat a missing one as behind.
+    /// A source's followers are missing until its first poll, so a loop over this list does not
+    /// prove that they have caught up. Wait for each [follower](Self::follower) by name instead,
+    /// and treat a missing one as behind.
     pub fn followers(&self) -> Vec<Follower> {
         let registry = lock(&self.shared.registry);
         let entries = registry.followers.values().cloned();
         entries.map(|entry| self.handle(entry)).collect()
     }
 
-    /// Returns the current status of each follower, sorted by name. Use it to build a custom report.
+    /// Returns the current status of each follower, sorted by name. Use it to build a custom
+    /// report.
     ///
-    /// A source's followers are missing until its first poll, so a loop over this list does not prove that they have
-    /// caught up. Wait for each [follower](Self::follower) by name instead, and treat a missing one as behind.
+    /// A source's followers are missing until its first poll, so a loop over this list does not
+    /// prove that they have caught up. Wait for each [follower](Self::follower) by name instead,
+    /// and treat a missing one as behind.
     pub fn statuses(&self) -> Vec<FollowerStatus> {
         self.statuses_at(self.now())
     }
@@ -176,16 +182,17 @@ impl LagMonitor {
         }
     }
 
-    /// Returns the last 1,024 alerts that fired or resolved, the oldest first. To receive alerts as they happen, use
-    /// [`subscribe`](Self::subscribe).
+    /// Returns the last 1,024 alerts that fired or resolved, the oldest first. To receive alerts as
+    /// they happen, use [`subscribe`](Self::subscribe).
     pub fn alerts(&self) -> Vec<Arc<Alert>> {
         self.shared.alerts().recent.iter().cloned().collect()
     }
 
-    /// Empties the list of alerts, and returns what it held. Use it to process each alert once without a subscription.
+    /// Empties the list of alerts, and returns what it held. Use it to process each alert once
+    /// without a subscription.
     ///
-    /// The check, the metrics, the log, subscribers and cooldowns are not affected, so a firing alert still resolves
-    /// later.
+    /// The check, the metrics, the log, subscribers and cooldowns are not affected, so a firing
+    /// alert still resolves later.
     #[allow(clippy::must_use_candidate, reason = "it is called for its effect")]
     pub fn take_alerts(&self) -> Vec<Arc<Alert>> {
         self.shared.alerts().recent.drain(..).collect()
@@ -193,7 +200,8 @@ impl LagMonitor {
 
     /// Subscribes to future alerts, for example to forward them to a pager.
     ///
-    /// A receiver that falls more than 1,024 alerts behind loses the oldest, and gets an error with their number.
+    /// A receiver that falls more than 1,024 alerts behind loses the oldest, and gets an error with
+    /// their number.
     pub fn subscribe(&self) -> Receiver<Arc<Alert>> {
         self.shared.alerts().subscribers.subscribe()
     }

@@ -19,16 +19,17 @@ use crate::measure::source::{Expected, FollowerReading, LagSource, Readings, Sou
 
 /// A source for the followers of a Raft node while it is the leader.
 ///
-/// It reads [`RaftMetrics`], and compares the last entry that each follower has stored with the leader's last entry.
-/// The leader does not know what a follower has applied. Each follower is named by its ID, and has a `leader` detail.
-/// The cluster's membership says which followers there should be, so the source takes no number.
+/// It reads [`RaftMetrics`], and compares the last entry that each follower has stored with the
+/// leader's last entry. The leader does not know what a follower has applied. Each follower is
+/// named by its ID, and has a `leader` detail. The cluster's membership says which followers there
+/// should be, so the source takes no number.
 ///
-/// A node that is not the leader reports no followers, so poll every node. The poll fails while the node is a
-/// candidate, and when it [may have lost its leadership](Self::silence). A follower that has never responded to the
-/// leader has no data.
+/// A node that is not the leader reports no followers, so poll every node. The poll fails while the
+/// node is a candidate, and when it [may have lost its leadership](Self::silence). A follower that
+/// has never responded to the leader has no data.
 ///
-/// `openraft` 0.9 does not report when a follower last responded. So a follower that fails while nothing is written is
-/// noticed only at the next entry.
+/// `openraft` 0.9 does not report when a follower last responded. So a follower that fails while
+/// nothing is written is noticed only at the next entry.
 ///
 /// # Examples
 ///
@@ -68,8 +69,9 @@ impl<NID: NodeId, N: Node> OpenraftLeader<NID, N> {
         }
     }
 
-    /// Sets how long the leader may go without a response from a quorum, or without a change of its metrics, before the
-    /// poll fails. The default is 10 s. Keep it well above the heartbeat interval.
+    /// Sets how long the leader may go without a response from a quorum, or without a change of its
+    /// metrics, before the poll fails. The default is 10 s. Keep it well above the heartbeat
+    /// interval.
     pub fn silence(mut self, limit: Duration) -> Self {
         self.silence = limit;
         self
@@ -140,7 +142,8 @@ impl<NID: NodeId, N: Node> fmt::Debug for OpenraftLeader<NID, N> {
 
 #[async_trait]
 impl<NID: NodeId, N: Node> LagSource for OpenraftLeader<NID, N> {
-    /// The leader lists every member, even one that is down. So a member that is not listed was removed on purpose.
+    /// The leader lists every member, even one that is down. So a member that is not listed was
+    /// removed on purpose.
     fn expected(&self) -> Expected {
         Expected::AtLeast(0)
     }

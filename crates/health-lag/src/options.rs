@@ -10,12 +10,13 @@ use crate::name::valid_name;
 
 /// The options of a [`LagMonitor`](crate::LagMonitor), or of one of its followers.
 ///
-/// Use them when the default limits, a warning at 5 s and critical at 30 s, do not suit your service. The setters do
-/// not fail: [`LagMonitor::with_options`](crate::LagMonitor::with_options) reports the first invalid option.
+/// Use them when the default limits, a warning at 5 s and critical at 30 s, do not suit your
+/// service. The setters do not fail: [`LagMonitor::with_options`](crate::LagMonitor::with_options)
+/// reports the first invalid option.
 ///
-/// The `deserialize` feature reads the options from a configuration. Its keys are the names of the setters, except
-/// that `followers` maps each name to its options. Times are strings such as `"500ms"` or `"2h"`. An unknown key is an
-/// error.
+/// The `deserialize` feature reads the options from a configuration. Its keys are the names of the
+/// setters, except that `followers` maps each name to its options. Times are strings such as
+/// `"500ms"` or `"2h"`. An unknown key is an error.
 ///
 /// # Examples
 ///
@@ -62,11 +63,11 @@ impl LagOptions {
         Self::default()
     }
 
-    /// Sets the lag at which the level becomes warning. The default is 5 s. A level ends once the lag is 10 % below its
-    /// limit.
+    /// Sets the lag at which the level becomes warning. The default is 5 s. A level ends once the
+    /// lag is 10 % below its limit.
     ///
-    /// A follower whose warning limit is above the monitor's counts as delayed on purpose: until its lag reaches the
-    /// limit, a standstill is not a stall.
+    /// A follower whose warning limit is above the monitor's counts as delayed on purpose: until
+    /// its lag reaches the limit, a standstill is not a stall.
     pub fn warning(mut self, lag: Duration) -> Self {
         self.warning = Some(lag);
         self
@@ -79,25 +80,26 @@ impl LagOptions {
         self
     }
 
-    /// Sets the backlog at which the level becomes warning. By default there is no such limit. Use it when unapplied
-    /// log could fill the leader's disk.
+    /// Sets the backlog at which the level becomes warning. By default there is no such limit. Use
+    /// it when unapplied log could fill the leader's disk.
     ///
-    /// The backlog is the log that the follower has not applied, or the log that the leader retains for it if that is
-    /// more. Its unit is that of the positions: bytes for PostgreSQL and Redis.
+    /// The backlog is the log that the follower has not applied, or the log that the leader retains
+    /// for it if that is more. Its unit is that of the positions: bytes for PostgreSQL and Redis.
     pub fn warning_backlog(mut self, size: u64) -> Self {
         self.warning_backlog = Some(size);
         self
     }
 
-    /// Sets the [backlog](Self::warning_backlog) at which the level becomes critical. By default there is no such
-    /// limit.
+    /// Sets the [backlog](Self::warning_backlog) at which the level becomes critical. By default
+    /// there is no such limit.
     pub fn critical_backlog(mut self, size: u64) -> Self {
         self.critical_backlog = Some(size);
         self
     }
 
-    /// Sets how long a follower may be behind without progress before it is stalled, which is critical. The default is
-    /// the critical limit, and at least 10 s. Lower it to notice a hung follower before its lag is critical.
+    /// Sets how long a follower may be behind without progress before it is stalled, which is
+    /// critical. The default is the critical limit, and at least 10 s. Lower it to notice a hung
+    /// follower before its lag is critical.
     ///
     /// A stall also takes at least 3 intervals between samples.
     pub fn stalled(mut self, time: Duration) -> Self {
@@ -105,25 +107,27 @@ impl LagOptions {
         self
     }
 
-    /// Sets how long a follower may go without a sample before it has no data. The default is 10 s. Raise it if a
-    /// restart or a failover of your database takes longer.
+    /// Sets how long a follower may go without a sample before it has no data. The default is 10 s.
+    /// Raise it if a restart or a failover of your database takes longer.
     ///
-    /// A follower may be missing or stopped, and a source may fail, for the same time before an alert fires.
+    /// A follower may be missing or stopped, and a source may fail, for the same time before an
+    /// alert fires.
     ///
-    /// A follower always gets at least 3 intervals between samples. Before the second sample, the monitor assumes an
-    /// interval of 10 s. A longer poll interval applies from the first sample.
+    /// A follower always gets at least 3 intervals between samples. Before the second sample, the
+    /// monitor assumes an interval of 10 s. A longer poll interval applies from the first sample.
     ///
-    /// A source of a single follower has that follower's silence. A source of several has the monitor's.
+    /// A source of a single follower has that follower's silence. A source of several has the
+    /// monitor's.
     pub fn silence(mut self, time: Duration) -> Self {
         self.silence = Some(time);
         self
     }
 
-    /// Sets how long an alert is suppressed after it has fired, unless it becomes worse. The default is 60 s. Raise it
-    /// if a lag that hovers around a limit alerts too often.
+    /// Sets how long an alert is suppressed after it has fired, unless it becomes worse. The
+    /// default is 60 s. Raise it if a lag that hovers around a limit alerts too often.
     ///
-    /// A suppressed alert fires after the cooldown if its condition still holds. A follower that leaves the monitor and
-    /// reconnects has no cooldown.
+    /// A suppressed alert fires after the cooldown if its condition still holds. A follower that
+    /// leaves the monitor and reconnects has no cooldown.
     pub fn cooldown(mut self, time: Duration) -> Self {
         self.cooldown = Some(time);
         self
@@ -131,32 +135,32 @@ impl LagOptions {
 
     /// Sets how far ahead the lag is predicted. The default is 60 s.
     ///
-    /// An alert fires if the lag has reached the warning limit, and is predicted to become critical within this time.
-    /// Zero turns that alert off.
+    /// An alert fires if the lag has reached the warning limit, and is predicted to become critical
+    /// within this time. Zero turns that alert off.
     pub fn horizon(mut self, time: Duration) -> Self {
         self.horizon = Some(time);
         self
     }
 
-    /// Sets how far back the [history](crate::FollowerStatus::history) of a follower reaches, and with it the chart on
-    /// the status page. The default is 5 minutes.
+    /// Sets how far back the [history](crate::FollowerStatus::history) of a follower reaches, and
+    /// with it the chart on the status page. The default is 5 minutes.
     pub fn retention(mut self, time: Duration) -> Self {
         self.retention = Some(time);
         self
     }
 
-    /// Sets the options of one follower, such as a replica that is delayed on purpose. The follower inherits the
-    /// options that it does not set from the monitor.
+    /// Sets the options of one follower, such as a replica that is delayed on purpose. The follower
+    /// inherits the options that it does not set from the monitor.
     ///
-    /// `name` may be spelled as the source spells it, and includes the poller's prefix. `options` cannot have followers
-    /// of their own.
+    /// `name` may be spelled as the source spells it, and includes the poller's prefix. `options`
+    /// cannot have followers of their own.
     pub fn for_follower(mut self, name: impl Into<String>, options: Self) -> Self {
         self.followers.insert(name.into(), options);
         self
     }
 
-    /// Fills in the options that are not set from `fallback`, including those of each follower. Write
-    /// `configured.or(in_code)` to let a configuration override the service's own values.
+    /// Fills in the options that are not set from `fallback`, including those of each follower.
+    /// Write `configured.or(in_code)` to let a configuration override the service's own values.
     pub fn or(self, fallback: Self) -> Self {
         let mut followers = fallback.followers;
         for (name, options) in self.followers {

@@ -45,8 +45,8 @@ impl LagPolicy {
         policy.validate().map(|()| policy)
     }
 
-    /// The policies of the followers that have their own options, by the name in their status. `self` is the policy of
-    /// `monitor`.
+    /// The policies of the followers that have their own options, by the name in their status.
+    /// `self` is the policy of `monitor`.
     pub(crate) fn of_followers(
         &self,
         mut monitor: LagOptions,
@@ -78,7 +78,8 @@ impl LagPolicy {
         Ok(policy)
     }
 
-    /// The critical limit if `backlog` has reached it, or else the warning limit if it has reached that.
+    /// The critical limit if `backlog` has reached it, or else the warning limit if it has reached
+    /// that.
     pub(crate) fn backlog_limit_reached(&self, backlog: u64) -> Option<u64> {
         [self.critical_backlog, self.warning_backlog]
             .into_iter()

@@ -99,7 +99,8 @@ impl Variables {
         self.text("group_state") == "ONLINE" && self.is_on("read_only")
     }
 
-    /// Whether the server is read-only, and has a replication group whose members the user cannot read.
+    /// Whether the server is read-only, and has a replication group whose members the user cannot
+    /// read.
     pub(crate) fn may_be_group_secondary(&self) -> bool {
         !self.text("group_replication_group_name").is_empty()
             && self.is_on("read_only")
@@ -124,7 +125,8 @@ impl Variables {
         }
     }
 
-    /// Whether the `waiting` variable is on in both runs, and the `commits` counter has not moved between them.
+    /// Whether the `waiting` variable is on in both runs, and the `commits` counter has not moved
+    /// between them.
     fn is_stuck(&self, previous: &Self, waiting: &str, commits: &str) -> bool {
         self.is_on(waiting)
             && previous.is_on(waiting)
@@ -149,7 +151,8 @@ impl Variables {
             .number("rpl_semi_sync_source_wait_for_replica_count")
             .unwrap_or(1);
         let timeout_ms = self.number("rpl_semi_sync_source_timeout");
-        // With a short timeout the next write ends the wait. An unready service would never send it.
+        // With a short timeout the next write ends the wait. An unready service would never send
+        // it.
         let blocks = timeout_ms > Some(DEFAULT_SEMI_SYNC_TIMEOUT_MS)
             && self.is_on("rpl_semi_sync_source_wait_no_replica");
         let is_waiting = self.number("rpl_semi_sync_source_wait_sessions") > Some(0);

@@ -25,20 +25,22 @@ const UNKNOWN_GROUP_ROLE: ErrorKind = ErrorKind::Specific(
 
 /// Checks that a MySQL or MariaDB server responds to `SELECT 1`.
 ///
-/// It can also check the server's role, that it accepts writes, and how many of its connections are in use.
+/// It can also check the server's role, that it accepts writes, and how many of its connections are
+/// in use.
 ///
 /// It sends `SELECT 1` and not `COM_PING`, which a proxy may answer by itself.
 ///
-/// A server that reports that it cannot serve is unhealthy: a Galera node that has no quorum or is not
-/// ready, and a member of a replication group that has no quorum or is not `ONLINE`. The group is
-/// checked if the user has `SELECT` on `performance_schema.replication_group_members`. A read-only server
-/// that has left its group is then unhealthy for as long as it keeps its `group_replication_group_name`.
+/// A server that reports that it cannot serve is unhealthy: a Galera node that has no quorum or is
+/// not ready, and a member of a replication group that has no quorum or is not `ONLINE`. The group
+/// is checked if the user has `SELECT` on `performance_schema.replication_group_members`. A
+/// read-only server that has left its group is then unhealthy for as long as it keeps its
+/// `group_replication_group_name`.
 ///
-/// The check is unhealthy if there is no connection or no response. The check is registered as `mysql`, is
-/// non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy after 3 failures, and recovers after 2
-/// successes. Its details are `latency_ms` (of `SELECT 1` alone; absent without a response), and, if requested,
-/// `writable`, `role`, `replicating` (of a replica), `connections_used`, `connections_limit` and
-/// `connections_used_percent`.
+/// The check is unhealthy if there is no connection or no response. The check is registered as
+/// `mysql`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy after 3
+/// failures, and recovers after 2 successes. Its details are `latency_ms` (of `SELECT 1` alone;
+/// absent without a response), and, if requested, `writable`, `role`, `replicating` (of a replica),
+/// `connections_used`, `connections_limit` and `connections_used_percent`.
 ///
 /// # Examples
 ///
@@ -64,21 +66,23 @@ pub struct MysqlCheck {
 }
 
 impl MysqlCheck {
-    /// Creates a check that queries through the service's [pool](ConnectionSource), and so sees what the service's
-    /// queries see.
+    /// Creates a check that queries through the service's [pool](ConnectionSource), and so sees
+    /// what the service's queries see.
     ///
-    /// A pool without a free connection is degraded while queries on its connections get responses, and unhealthy after
-    /// [a minute](Self::progress_timeout) without one. While the pool is full, the check sends about one ping a second
-    /// through it, and does not test the expectations. A pool that is closed, or has never served the check, is unhealthy.
+    /// A pool without a free connection is degraded while queries on its connections get responses,
+    /// and unhealthy after [a minute](Self::progress_timeout) without one. While the pool is full,
+    /// the check sends about one ping a second through it, and does not test the expectations. A
+    /// pool that is closed, or has never served the check, is unhealthy.
     ///
-    /// A run that waits for the pool also logs in outside of it, for at most 10 s. As long as the pool delivers within
-    /// each run's timeout, a failed login decides nothing. Otherwise it makes the check unhealthy, unless the server has
-    /// rejected the password or is at its connection limit. A slow login counts as load if a ping gets a response
-    /// during the same run. With sqlx, only the first run of an outage waits after a refused login. Later runs fail at
-    /// the refusal, until the pool delivers before it.
+    /// A run that waits for the pool also logs in outside of it, for at most 10 s. As long as the
+    /// pool delivers within each run's timeout, a failed login decides nothing. Otherwise it makes
+    /// the check unhealthy, unless the server has rejected the password or is at its connection
+    /// limit. A slow login counts as load if a ping gets a response during the same run. With sqlx,
+    /// only the first run of an outage waits after a refused login. Later runs fail at the refusal,
+    /// until the pool delivers before it.
     ///
-    /// Each query of a run waits for the pool. So while DNS fails, the check tolerates at most a third of its timeout as
-    /// that wait.
+    /// Each query of a run waits for the pool. So while DNS fails, the check tolerates at most a
+    /// third of its timeout as that wait.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         let source = source.into();
         Self {
@@ -89,12 +93,13 @@ impl MysqlCheck {
         }
     }
 
-    /// Creates a check with a [dedicated connection](ConnectionSource::connect), which the first run opens. Use it if
-    /// load on the service's pool must not affect the check.
+    /// Creates a check with a [dedicated connection](ConnectionSource::connect), which the first
+    /// run opens. Use it if load on the service's pool must not affect the check.
     ///
     /// # Errors
     ///
-    /// Fails if the URL, or a file that it names, cannot be used. An unreachable server is not an error here.
+    /// Fails if the URL, or a file that it names, cannot be used. An unreachable server is not an
+    /// error here.
     ///
     /// # Examples
     ///
@@ -113,37 +118,41 @@ impl MysqlCheck {
         ConnectionSource::connect(url).map(Self::new)
     }
 
-    /// Makes the check unhealthy unless the server accepts an ordinary user's writes. Use it for the database that the
-    /// service writes to. `read_only` and `innodb_read_only` must be off, and commits must not be blocked.
+    /// Makes the check unhealthy unless the server accepts an ordinary user's writes. Use it for
+    /// the database that the service writes to. `read_only` and `innodb_read_only` must be off, and
+    /// commits must not be blocked.
     ///
     /// Commits are blocked if they wait for a semi-synchronous replica or for Galera's flow control
-    /// from one run to the next. A missing semi-synchronous replica counts at once if the server would
-    /// wait longer than its default of 10 s.
+    /// from one run to the next. A missing semi-synchronous replica counts at once if the server
+    /// would wait longer than its default of 10 s.
     pub fn expect_writable(mut self) -> Self {
         self.expectations.writable = true;
         self
     }
 
-    /// Makes the check unhealthy unless the server has this role. Use it to notice an address that leads to the wrong
-    /// server after a failover. A server is a replica while replication is configured, until `RESET REPLICA ALL`. If a
-    /// replica is expected, all its replication threads must run.
+    /// Makes the check unhealthy unless the server has this role. Use it to notice an address that
+    /// leads to the wrong server after a failover. A server is a replica while replication is
+    /// configured, until `RESET REPLICA ALL`. If a replica is expected, all its replication threads
+    /// must run.
     ///
-    /// The user needs `REPLICATION CLIENT`, or on MariaDB `SLAVE MONITOR`. In a replication group it also needs
-    /// `SELECT` on `performance_schema.replication_group_members`, because only that table identifies a secondary.
+    /// The user needs `REPLICATION CLIENT`, or on MariaDB `SLAVE MONITOR`. In a replication group
+    /// it also needs `SELECT` on `performance_schema.replication_group_members`, because only that
+    /// table identifies a secondary.
     pub fn expect_role(mut self, role: DatabaseRole) -> Self {
         self.expectations.role = Some(role);
         self
     }
 
-    /// Also checks how much of `max_connections` is in use, so that you are warned before the server refuses clients.
-    /// The default [`limits`](Self::limits) are 0.8 and 0.95.
+    /// Also checks how much of `max_connections` is in use, so that you are warned before the
+    /// server refuses clients. The default [`limits`](Self::limits) are 0.8 and 0.95.
     pub fn watch_connections(mut self) -> Self {
         self.expectations.watch_connections();
         self
     }
 
-    /// Sets the fractions of the server's connections from which the check is degraded and unhealthy, and implies
-    /// [`watch_connections`](Self::watch_connections). The defaults are 0.8 and 0.95.
+    /// Sets the fractions of the server's connections from which the check is degraded and
+    /// unhealthy, and implies [`watch_connections`](Self::watch_connections). The defaults are 0.8
+    /// and 0.95.
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
@@ -151,9 +160,9 @@ impl MysqlCheck {
         self
     }
 
-    /// Sets how long a full pool may serve no query before the check is unhealthy. The default is 60 s. Raise it if the
-    /// service holds all its connections, or lets requests wait for one, for longer than that. It has no effect on a
-    /// source that is not a pool.
+    /// Sets how long a full pool may serve no query before the check is unhealthy. The default is
+    /// 60 s. Raise it if the service holds all its connections, or lets requests wait for one, for
+    /// longer than that. It has no effect on a source that is not a pool.
     ///
     /// Registration fails if it is zero.
     pub fn progress_timeout(mut self, timeout: Duration) -> Self {
@@ -267,7 +276,8 @@ fn writable(read_only: &str, innodb_read_only: &str) -> Result<(), &'static str>
     }
 }
 
-/// The role of a server with these channels, and the state of its replication, which runs only if all channels do.
+/// The role of a server with these channels, and the state of its replication, which runs only if
+/// all channels do.
 fn role(
     status: &Variables,
     channels: &[Channel],

@@ -23,11 +23,12 @@ use health_checks::server::{ErrorKind, Pool, ServerError};
 const MARIADB_LOCK_TIMEOUT: &str =
     "/*M! SET STATEMENT lock_wait_timeout = 1, innodb_lock_wait_timeout = 1 FOR */";
 
-/// An expression that is off if neither `read_only` nor `innodb_read_only` is on. Aurora's readers have only the second.
+/// An expression that is off if neither `read_only` nor `innodb_read_only` is on. Aurora's readers
+/// have only the second.
 pub(crate) const READ_ONLY: &str = "IF(@@global.innodb_read_only, 1, @@global.read_only)";
 
-/// The way in which a check or a lag source reaches the server. You rarely name this type, because these convert into
-/// it:
+/// The way in which a check or a lag source reaches the server. You rarely name this type, because
+/// these convert into it:
 ///
 /// | from | connection | feature |
 /// |---|---|---|
@@ -40,8 +41,8 @@ pub(crate) const READ_ONLY: &str = "IF(@@global.innodb_read_only, 1, @@global.re
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate than `health-mysql`: `cargo tree --duplicates` lists both.
 ///
-/// A connection whose query gets no response in time is closed, not returned to its pool. So is a connection to a
-/// read-only server where a primary is expected.
+/// A connection whose query gets no response in time is closed, not returned to its pool. So is a
+/// connection to a read-only server where a primary is expected.
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {

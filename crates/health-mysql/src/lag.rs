@@ -19,13 +19,14 @@
 //! | [`MysqlReplica`] | number of transactions, by global transaction ids | its primary and, on MySQL, `gtid_mode=ON`; otherwise the lag is a lower bound |
 //! | [`MysqlHeartbeat`] | microseconds of a time in a table | its primary, and something that writes the time: this source or `pt-heartbeat` |
 //!
-//! A replica with a stopped thread is stalled at once, even if it has applied everything. A replica counts as promoted,
-//! and is no longer monitored, only while the source's primary is that very server, and it is writable and follows no
-//! other. So use an address for the primary that follows a failover. The epoch changes with the server id of the
-//! primary.
+//! A replica with a stopped thread is stalled at once, even if it has applied everything. A replica
+//! counts as promoted, and is no longer monitored, only while the source's primary is that very
+//! server, and it is writable and follows no other. So use an address for the primary that follows
+//! a failover. The epoch changes with the server id of the primary.
 //!
-//! A read-only primary may be the former one. While `read_only` or `innodb_read_only` is on, a source closes its
-//! connection to the primary and connects again, at most once a second. In a pool, that replaces one connection each time.
+//! A read-only primary may be the former one. While `read_only` or `innodb_read_only` is on, a
+//! source closes its connection to the primary and connects again, at most once a second. In a
+//! pool, that replaces one connection each time.
 //!
 //! `Seconds_Behind_Source` only raises a lower bound of the lag, as it is zero while the replica
 //! receives nothing.

@@ -1,7 +1,8 @@
 //! A health check and replication lag sources for MySQL and MariaDB.
 //!
-//! Pass the service's pool to [`MysqlCheck`], so that the check sees what your queries see. Or pass a URL to give it a
-//! dedicated connection, which uses TLS as the URL specifies (see `ConnectionSource::connect`).
+//! Pass the service's pool to [`MysqlCheck`], so that the check sees what your queries see. Or pass
+//! a URL to give it a dedicated connection, which uses TLS as the URL specifies (see
+//! `ConnectionSource::connect`).
 //!
 //! ```
 //! # #[cfg(all(feature = "sqlx", feature = "mysql_async"))]
@@ -15,8 +16,8 @@
 //! # }
 //! ```
 //!
-//! You can adapt any other client with [`ConnectionSource::new`]. The `lag` feature adds the `lag` module, which has
-//! the sources for `health-lag`.
+//! You can adapt any other client with [`ConnectionSource::new`]. The `lag` feature adds the `lag`
+//! module, which has the sources for `health-lag`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod availability;

@@ -1,4 +1,5 @@
-//! The replication status of a server, under the column names of MariaDB and of all versions of MySQL.
+//! The replication status of a server, under the column names of MariaDB and of all versions of
+//! MySQL.
 
 use std::str::FromStr;
 use std::time::Instant;
@@ -17,8 +18,8 @@ pub(crate) struct Channel {
     /// The SQL thread runs.
     pub(crate) applies: bool,
     pub(crate) primary_id: u64,
-    /// What the replica has received: on MariaDB a GTID position, if it replicates by GTID; on MySQL
-    /// the GTID set since its relay log began.
+    /// What the replica has received: on MariaDB a GTID position, if it replicates by GTID; on
+    /// MySQL the GTID set since its relay log began.
     pub(crate) received_gtids: Option<String>,
     /// MariaDB: replication started after the replica's own transactions.
     pub(crate) uses_current_pos: bool,

@@ -12,17 +12,19 @@ use crate::connection::ConnectionSource;
 use crate::error::server_error;
 use crate::jetstream;
 
-/// Checks that a NATS server delivers an empty message to a new inbox, and is not about to shut down (lame duck mode).
+/// Checks that a NATS server delivers an empty message to a new inbox, and is not about to shut
+/// down (lame duck mode).
 ///
 /// If the service uses streams, add [`expect_jetstream`](Self::expect_jetstream).
 ///
-/// The check is unhealthy if the message does not arrive, and degraded in lame duck mode. A dedicated client notices
-/// that mode at once; the service's client only if it connects while the mode is on. Allow the user to publish and
-/// subscribe to `_INBOX.>`: requests only subscribe there, but the check also publishes.
+/// The check is unhealthy if the message does not arrive, and degraded in lame duck mode. A
+/// dedicated client notices that mode at once; the service's client only if it connects while the
+/// mode is on. Allow the user to publish and subscribe to `_INBOX.>`: requests only subscribe
+/// there, but the check also publishes.
 ///
-/// The check is registered as `nats`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
-/// after 3 failures, and recovers after 2 successes. Its details are `latency_ms` (absent if the message did not
-/// arrive), `version` and `lame_duck`.
+/// The check is registered as `nats`, is non-critical, and runs every 5 s with a timeout of 5 s. It
+/// becomes unhealthy after 3 failures, and recovers after 2 successes. Its details are `latency_ms`
+/// (absent if the message did not arrive), `version` and `lame_duck`.
 ///
 /// # Examples
 ///
@@ -48,7 +50,8 @@ pub struct NatsCheck {
 }
 
 impl NatsCheck {
-    /// Creates a check that uses the service's [client](ConnectionSource), and so sees what the service sees.
+    /// Creates a check that uses the service's [client](ConnectionSource), and so sees what the
+    /// service sees.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         Self {
             source: source.into(),
@@ -56,8 +59,8 @@ impl NatsCheck {
         }
     }
 
-    /// Creates a check with a [dedicated client](ConnectionSource::connect), which connects in the first run. Use it to
-    /// notice lame duck mode at once.
+    /// Creates a check with a [dedicated client](ConnectionSource::connect), which connects in the
+    /// first run. Use it to notice lame duck mode at once.
     ///
     /// # Errors
     ///
@@ -66,8 +69,9 @@ impl NatsCheck {
         ConnectionSource::connect(urls).map(Self::new)
     }
 
-    /// Makes the check unhealthy unless JetStream is enabled for the account and, in a cluster, has a leader. Use it if
-    /// the service uses streams. The leaders of individual streams are not checked.
+    /// Makes the check unhealthy unless JetStream is enabled for the account and, in a cluster, has
+    /// a leader. Use it if the service uses streams. The leaders of individual streams are not
+    /// checked.
     ///
     /// The user must be allowed to publish to `$JS.API.INFO`.
     pub fn expect_jetstream(mut self) -> Self {

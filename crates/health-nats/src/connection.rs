@@ -24,10 +24,11 @@ const UNREACHABLE_ADDRESS: &str = "nats://127.0.0.1:0";
 const OPTIONS_NEED_PROVIDER: &str = "`connect_with` needs a crypto provider, because its options may require TLS; \
     enable the feature `ring` or `aws-lc-rs` of `health-nats`";
 
-/// The way in which a check or an adapter reaches the server. The service's `async_nats::Client` converts into one.
+/// The way in which a check or an adapter reaches the server. The service's `async_nats::Client`
+/// converts into one.
 ///
-/// If the compiler reports that it does not convert, the service uses another version of `async-nats` than
-/// `health-nats`: `cargo tree --duplicates` lists both.
+/// If the compiler reports that it does not convert, the service uses another version of
+/// `async-nats` than `health-nats`: `cargo tree --duplicates` lists both.
 pub struct ConnectionSource(Source);
 
 enum Source {
@@ -51,7 +52,8 @@ struct Connector {
 struct ServerConfig {
     /// The address without credentials.
     address: ServerAddr,
-    /// The credentials of the URL, which replace those in the options. A user without a password is a token.
+    /// The credentials of the URL, which replace those in the options. A user without a password is
+    /// a token.
     credentials: Option<Credentials>,
     resolver: Resolver,
 }
@@ -77,35 +79,38 @@ impl From<Client> for ConnectionSource {
 }
 
 impl ConnectionSource {
-    /// Creates a source with a dedicated client for `nats://[user:password@]host[:port]` or `nats://token@host[:port]`.
-    /// It connects when it is first used. Write special characters in a password as `%XX`.
+    /// Creates a source with a dedicated client for `nats://[user:password@]host[:port]` or
+    /// `nats://token@host[:port]`. It connects when it is first used. Write special characters in a
+    /// password as `%XX`.
     ///
-    /// Of several URLs separated by commas, the first server that accepts the connection is used; each has a head start
-    /// of 250 ms over the next. Other servers that a server announces are not used.
+    /// Of several URLs separated by commas, the first server that accepts the connection is used;
+    /// each has a head start of 250 ms over the next. Other servers that a server announces are not
+    /// used.
     ///
-    /// TLS is used if any of the URLs begins with `tls://`, or if the server requires it. The server is
-    /// verified against the system's root certificates. TLS needs a crypto provider: one that the process has
-    /// installed, or the one selected by the `ring` or `aws-lc-rs` feature.
+    /// TLS is used if any of the URLs begins with `tls://`, or if the server requires it. The
+    /// server is verified against the system's root certificates. TLS needs a crypto provider: one
+    /// that the process has installed, or the one selected by the `ring` or `aws-lc-rs` feature.
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed, or begins with `tls://` and there is no provider or no root certificate. An
-    /// unreachable server is not an error here. One that requires TLS fails the check with the same error.
+    /// Fails if the URL is malformed, or begins with `tls://` and there is no provider or no root
+    /// certificate. An unreachable server is not an error here. One that requires TLS fails the
+    /// check with the same error.
     pub fn connect(urls: &str) -> Result<Self, InvalidSettings> {
         Connector::parse(urls, None).map(Self::dedicated)
     }
 
-    /// Creates a source like [`connect`](Self::connect), with these options. Use it for a private authority, a client
-    /// certificate or a credentials file. Credentials in a URL replace those in the options. The options for
-    /// reconnecting and for events have no effect.
+    /// Creates a source like [`connect`](Self::connect), with these options. Use it for a private
+    /// authority, a client certificate or a credentials file. Credentials in a URL replace those in
+    /// the options. The options for reconnecting and for events have no effect.
     ///
-    /// `async-nats` takes no crypto provider with these options, so the first connection installs that of the feature
-    /// if the process has none.
+    /// `async-nats` takes no crypto provider with these options, so the first connection installs
+    /// that of the feature if the process has none.
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed, or there is no provider. The options may require TLS whatever the URL says, so
-    /// even a `nats://` URL needs one. An unreachable server is not an error here.
+    /// Fails if the URL is malformed, or there is no provider. The options may require TLS whatever
+    /// the URL says, so even a `nats://` URL needs one. An unreachable server is not an error here.
     pub fn connect_with(urls: &str, options: ConnectOptions) -> Result<Self, InvalidSettings> {
         Connector::parse(urls, Some(options)).map(Self::dedicated)
     }
@@ -234,11 +239,13 @@ fn default_options(needs_tls: bool) -> (ConnectOptions, Option<InvalidSettings>)
     let options = ConnectOptions::new();
     let (mut options, tls_problem) = match Tls::default().client_config() {
         Ok(config) => (options.tls_client_config(config), None),
-        // Plain text must still work, but the client panics without a provider if the server requires TLS. It reads the
-        // roots first, so a file that cannot exist turns the panic into an error.
+        // Plain text must still work, but the client panics without a provider if the server
+        // requires TLS. It reads the roots first, so a file that cannot exist turns the panic into
+        // an error.
         Err(problem) => (options.add_root_certificates(PathBuf::new()), Some(problem)),
     };
-    // The client takes any TLS setting as a demand for TLS. Ours are only for a server that requires it.
+    // The client takes any TLS setting as a demand for TLS. Ours are only for a server that
+    // requires it.
     if !needs_tls {
         options = options.tls_optional();
     }
@@ -307,8 +314,8 @@ impl ServerConfig {
             });
 
         let client = options.connect(&self.address).await?;
-        // The client's task would go on to reconnect after the client was dropped. With an address at which
-        // nothing can listen it gives up, and the next run makes a new client.
+        // The client's task would go on to reconnect after the client was dropped. With an address
+        // at which nothing can listen it gives up, and the next run makes a new client.
         let result = client.set_server_pool(UNREACHABLE_ADDRESS).await;
         result.map_err(|error| ConnectError::with_source(ConnectErrorKind::Io, error))?;
         Ok(Connection { client, lame_duck })

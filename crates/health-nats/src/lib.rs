@@ -1,6 +1,8 @@
-//! A health check for NATS: [`NatsCheck`] verifies that the server delivers a message and is not about to shut down.
+//! A health check for NATS: [`NatsCheck`] verifies that the server delivers a message and is not
+//! about to shut down.
 //!
-//! If your service uses JetStream, add [`NatsCheck::expect_jetstream`]. Individual streams and consumers are not checked.
+//! If your service uses JetStream, add [`NatsCheck::expect_jetstream`]. Individual streams and
+//! consumers are not checked.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;

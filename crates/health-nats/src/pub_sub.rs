@@ -25,7 +25,8 @@ impl NatsPubSub {
         }
     }
 
-    /// Creates an adapter with a [dedicated client](ConnectionSource::connect), which connects when it is first used.
+    /// Creates an adapter with a [dedicated client](ConnectionSource::connect), which connects when
+    /// it is first used.
     ///
     /// # Errors
     ///

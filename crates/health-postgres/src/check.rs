@@ -21,20 +21,22 @@ use crate::connection::{ConnectionSource, PING, ResultSet, Target};
 
 /// Checks that a PostgreSQL server responds to a query.
 ///
-/// It can also check the server's role, that it accepts writes, and how many of its connections are in use.
+/// It can also check the server's role, that it accepts writes, and how many of its connections are
+/// in use.
 ///
 /// Everything is read with one query, in one round trip and without a prepared statement. So the
 /// check works through a pooler such as `PgBouncer`, which it then checks as well.
 ///
-/// The check is unhealthy if there is no connection or no response. The check is registered as `postgres`, is
-/// non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy after 3 failures, and recovers after 2
-/// successes. Its details are `latency_ms` (of the query; absent without a response), `tls` (of a dedicated connection:
-/// `as configured` or `none`), and, if requested, `writable`, `role`, `connections_used`, `connections_limit` and
+/// The check is unhealthy if there is no connection or no response. The check is registered as
+/// `postgres`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
+/// after 3 failures, and recovers after 2 successes. Its details are `latency_ms` (of the query;
+/// absent without a response), `tls` (of a dedicated connection: `as configured` or `none`), and,
+/// if requested, `writable`, `role`, `connections_used`, `connections_limit` and
 /// `connections_used_percent`.
 ///
-/// If the check is critical, an outage of the database takes all replicas of the service out of readiness at once, and
-/// the load balancer has nowhere to send requests. Make it critical only if the service can do nothing useful without
-/// the database.
+/// If the check is critical, an outage of the database takes all replicas of the service out of
+/// readiness at once, and the load balancer has nowhere to send requests. Make it critical only if
+/// the service can do nothing useful without the database.
 ///
 /// # Examples
 ///
@@ -59,18 +61,20 @@ pub struct PostgresCheck {
 }
 
 impl PostgresCheck {
-    /// Creates a check that queries through the service's [pool or client](ConnectionSource), and so sees what the
-    /// service's queries see.
+    /// Creates a check that queries through the service's [pool or client](ConnectionSource), and
+    /// so sees what the service's queries see.
     ///
-    /// A pool without a free connection is degraded while queries on its connections get responses, and unhealthy after
-    /// [a minute](Self::progress_timeout) without one. While the pool is full, the check sends about one ping a second
-    /// through it, and does not test the expectations. A pool that is closed, or has never served the check, is unhealthy.
+    /// A pool without a free connection is degraded while queries on its connections get responses,
+    /// and unhealthy after [a minute](Self::progress_timeout) without one. While the pool is full,
+    /// the check sends about one ping a second through it, and does not test the expectations. A
+    /// pool that is closed, or has never served the check, is unhealthy.
     ///
-    /// A run that waits for the pool also logs in outside of it, for at most 10 s. As long as the pool delivers within
-    /// each run's timeout, a failed login decides nothing. Otherwise it makes the check unhealthy, unless the server has
-    /// rejected the password or is at its connection limit. A slow login counts as load if a ping gets a response
-    /// during the same run. With sqlx, only the first run of an outage waits after a refused login. Later runs fail at
-    /// the refusal, until the pool delivers before it.
+    /// A run that waits for the pool also logs in outside of it, for at most 10 s. As long as the
+    /// pool delivers within each run's timeout, a failed login decides nothing. Otherwise it makes
+    /// the check unhealthy, unless the server has rejected the password or is at its connection
+    /// limit. A slow login counts as load if a ping gets a response during the same run. With sqlx,
+    /// only the first run of an outage waits after a refused login. Later runs fail at the refusal,
+    /// until the pool delivers before it.
     pub fn new(source: impl Into<ConnectionSource>) -> Self {
         let source = source.into();
         Self {
@@ -81,8 +85,8 @@ impl PostgresCheck {
         }
     }
 
-    /// Creates a check with a [dedicated connection](ConnectionSource::connect), which the first run opens. Use it if
-    /// load on the service's pool must not affect the check.
+    /// Creates a check with a [dedicated connection](ConnectionSource::connect), which the first
+    /// run opens. Use it if load on the service's pool must not affect the check.
     ///
     /// # Errors
     ///
@@ -105,12 +109,14 @@ impl PostgresCheck {
         ConnectionSource::connect(address).map(Self::new)
     }
 
-    /// Makes the check unhealthy unless the server accepts writes. Use it for the database that the service writes to.
+    /// Makes the check unhealthy unless the server accepts writes. Use it for the database that the
+    /// service writes to.
     ///
-    /// The server must not be a replica, `default_transaction_read_only` must be off for the check's connection, and
-    /// the synchronous standbys that commits require must be connected. A connected standby that hangs is noticed once
-    /// two runs see the same commit wait. No privilege is needed. Without `pg_monitor`, standbys count by their names,
-    /// and only the commits of the same user are visible.
+    /// The server must not be a replica, `default_transaction_read_only` must be off for the
+    /// check's connection, and the synchronous standbys that commits require must be connected. A
+    /// connected standby that hangs is noticed once two runs see the same commit wait. No privilege
+    /// is needed. Without `pg_monitor`, standbys count by their names, and only the commits of the
+    /// same user are visible.
     ///
     /// A value set for a database or a role applies to new connections. A kept or pooled connection
     /// shows it only after it was replaced.
@@ -119,24 +125,26 @@ impl PostgresCheck {
         self
     }
 
-    /// Makes the check unhealthy unless the server has this role. Use it to notice an address that leads to the wrong
-    /// server after a failover. A standby is a replica even if it is not connected to a primary.
+    /// Makes the check unhealthy unless the server has this role. Use it to notice an address that
+    /// leads to the wrong server after a failover. A standby is a replica even if it is not
+    /// connected to a primary.
     pub fn expect_role(mut self, role: DatabaseRole) -> Self {
         self.expectations.role = Some(role);
         self
     }
 
-    /// Also checks how many of the server's connections are in use, so that you are warned before it refuses clients.
-    /// The default [`limits`](Self::limits) are 0.8 and 0.95.
+    /// Also checks how many of the server's connections are in use, so that you are warned before
+    /// it refuses clients. The default [`limits`](Self::limits) are 0.8 and 0.95.
     pub fn watch_connections(mut self) -> Self {
         self.expectations.watch_connections();
         self
     }
 
-    /// Sets the fractions of the server's connections from which the check is degraded and unhealthy, and implies
-    /// [`watch_connections`](Self::watch_connections). The defaults are 0.8 and 0.95. 100 % is where the server refuses
-    /// the service: `max_connections` without the reserved connections. No privilege is needed, but without
-    /// `pg_monitor` the parallel workers of other users count as connections.
+    /// Sets the fractions of the server's connections from which the check is degraded and
+    /// unhealthy, and implies [`watch_connections`](Self::watch_connections). The defaults are 0.8
+    /// and 0.95. 100 % is where the server refuses the service: `max_connections` without the
+    /// reserved connections. No privilege is needed, but without `pg_monitor` the parallel workers
+    /// of other users count as connections.
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
@@ -144,9 +152,9 @@ impl PostgresCheck {
         self
     }
 
-    /// Sets how long a full pool may serve no query before the check is unhealthy. The default is 60 s. Raise it if the
-    /// service holds all its connections, or lets requests wait for one, for longer than that. It has no effect on a
-    /// source that is not a pool.
+    /// Sets how long a full pool may serve no query before the check is unhealthy. The default is
+    /// 60 s. Raise it if the service holds all its connections, or lets requests wait for one, for
+    /// longer than that. It has no effect on a source that is not a pool.
     ///
     /// Registration fails if it is zero.
     pub fn progress_timeout(mut self, timeout: Duration) -> Self {

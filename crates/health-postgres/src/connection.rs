@@ -33,8 +33,8 @@ pub(crate) const READ_ONLY: ErrorKind = ErrorKind::Specific(
     "does not accept writes: it is a standby, or its transactions are read-only",
 );
 
-/// The way in which a check or a lag source reaches the server. You rarely name this type, because these convert into
-/// it:
+/// The way in which a check or a lag source reaches the server. You rarely name this type, because
+/// these convert into it:
 ///
 /// | from | feature |
 /// |---|---|
@@ -42,18 +42,22 @@ pub(crate) const READ_ONLY: ErrorKind = ErrorKind::Specific(
 /// | `deadpool_postgres::Pool` | `deadpool` |
 /// | `tokio_postgres::Client`, also in an `Arc` | `tokio-postgres` |
 ///
-/// Any other client, such as diesel, needs a closure or a [`Query`](crate::Query): see [`new`](Self::new).
+/// Any other client, such as diesel, needs a closure or a [`Query`](crate::Query): see
+/// [`new`](Self::new).
 ///
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate than `health-postgres`: `cargo tree --duplicates` lists both.
 ///
-/// A connection of a pool whose query gets no response in time is closed, not returned. A client cannot be replaced: it
-/// has at most one query in flight, and once its connection has ended, every query fails.
+/// A connection of a pool whose query gets no response in time is closed, not returned. A client
+/// cannot be replaced: it has at most one query in flight, and once its connection has ended, every
+/// query fails.
 ///
-/// The server waits at most 500 ms for a lock. Our timeouts end with the query, with one exception: on a shared
-/// `tokio_postgres::Client`, they also apply to the rest of a transaction that the service has open.
+/// The server waits at most 500 ms for a lock. Our timeouts end with the query, with one exception:
+/// on a shared `tokio_postgres::Client`, they also apply to the rest of a transaction that the
+/// service has open.
 ///
-/// A connection to a server in another role than expected is closed, so that the next one follows a failover.
+/// A connection to a server in another role than expected is closed, so that the next one follows a
+/// failover.
 pub struct ConnectionSource(Box<dyn Executor>);
 
 impl ConnectionSource {
@@ -109,7 +113,8 @@ impl Target {
         }
     }
 
-    /// Whether the result of a query that ends with [`sql`](Self::sql) shows another kind of server.
+    /// Whether the result of a query that ends with [`sql`](Self::sql) shows another kind of
+    /// server.
     pub(crate) fn is_missed(self, result: &Response) -> bool {
         match result {
             Ok(response) => {

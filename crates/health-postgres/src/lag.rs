@@ -21,15 +21,15 @@
 //! | [`PostgresStandby`] alone | a lower bound of the lag | the position of the primary, so it never proves that the standby has caught up |
 //! | [`PostgresSlots`] | what the consumer of a slot confirmed, and how much of the log the slot retains | how far the standby of a physical slot has applied |
 //!
-//! All of them need a user with `pg_monitor`, and work with PostgreSQL 10 and later. Each poll is one
-//! round trip per server.
+//! All of them need a user with `pg_monitor`, and work with PostgreSQL 10 and later. Each poll is
+//! one round trip per server.
 //!
 //! Positions are log sequence numbers: bytes of the write-ahead log. The epoch is the timeline. The
 //! position of the leader is `pg_current_wal_flush_lsn()`. `pg_current_wal_insert_lsn()` is further
-//! than what can be sent, so that a standby of an idle primary would seem to be behind. `replay_lag`
-//! and `pg_last_xact_replay_timestamp()` are wrong while the primary is idle, so they count only for a
-//! follower that was already behind when polling started. With `synchronous_commit = off`, the lag counts a commit
-//! only once the primary has flushed it.
+//! than what can be sent, so that a standby of an idle primary would seem to be behind.
+//! `replay_lag` and `pg_last_xact_replay_timestamp()` are wrong while the primary is idle, so they
+//! count only for a follower that was already behind when polling started. With
+//! `synchronous_commit = off`, the lag counts a commit only once the primary has flushed it.
 
 use std::str::FromStr;
 use std::time::Duration;

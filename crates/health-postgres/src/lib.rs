@@ -1,7 +1,8 @@
 //! A health check, replication lag sources and a cluster store for PostgreSQL.
 //!
-//! Pass the service's pool or client to [`PostgresCheck`], so that the check sees what your queries see. Or pass a URL to
-//! give it a dedicated connection, which the load on the pool does not affect.
+//! Pass the service's pool or client to [`PostgresCheck`], so that the check sees what your queries
+//! see. Or pass a URL to give it a dedicated connection, which the load on the pool does not
+//! affect.
 //!
 //! ```
 //! # #[cfg(all(feature = "sqlx", feature = "deadpool"))]
@@ -16,12 +17,13 @@
 //! # }
 //! ```
 //!
-//! You can adapt any other client, such as diesel, with [`ConnectionSource::new`]. A dedicated connection
-//! [uses TLS as its URL specifies](ConnectionSource::connect). Unlike `sqlx`, it also accepts a URL with several hosts,
-//! such as `postgres://user@db1:5432,db2:5432/shop`.
+//! You can adapt any other client, such as diesel, with [`ConnectionSource::new`]. A dedicated
+//! connection [uses TLS as its URL specifies](ConnectionSource::connect). Unlike `sqlx`, it also
+//! accepts a URL with several hosts, such as `postgres://user@db1:5432,db2:5432/shop`.
 //!
-//! The `lag` feature adds the `lag` module, which has the sources for `health-lag`. The `cluster` feature adds
-//! `PostgresStore`, through which the replicas of a service can elect a leader with `health-cluster`.
+//! The `lag` feature adds the `lag` module, which has the sources for `health-lag`. The `cluster`
+//! feature adds `PostgresStore`, through which the replicas of a service can elect a leader with
+//! `health-cluster`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;

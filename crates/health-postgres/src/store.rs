@@ -20,7 +20,8 @@ use crate::connection::dedicated::{DedicatedConnection, PostgresConnector, is_re
 use crate::connection::{READ_ONLY, Target, TextRow, timeouts};
 
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// A heartbeat has one writer. A locked one must not delay the other calls on its connection for long.
+/// A heartbeat has one writer. A locked one must not delay the other calls on its connection for
+/// long.
 const HEARTBEAT_LOCK_TIMEOUT: Duration = Duration::from_millis(250);
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longer than the server's timeouts, so that a connection is replaced only if it is silent.
@@ -44,16 +45,17 @@ const WRONG_SCHEMA: [&str; 7] = [
 
 /// A cluster store that keeps its records in a PostgreSQL table.
 ///
-/// Use it to elect a leader through the database that the service already has. Each call is one round trip.
+/// Use it to elect a leader through the database that the service already has. Each call is one
+/// round trip.
 ///
 /// # Connections
 ///
 /// Allow two more connections for each replica in the server's limit. The store opens two dedicated
-/// ones: one for the lease, and one for all other records. It takes none from a pool, so it also works
-/// while the pool is exhausted or closed.
+/// ones: one for the lease, and one for all other records. It takes none from a pool, so it also
+/// works while the pool is exhausted or closed.
 ///
-/// The server waits at most 1 s for a lock, and a connection that is silent for 3 s is replaced. Queries
-/// leave no session state behind, as `PgBouncer` requires in transaction mode.
+/// The server waits at most 1 s for a lock, and a connection that is silent for 3 s is replaced.
+/// Queries leave no session state behind, as `PgBouncer` requires in transaction mode.
 ///
 /// PostgreSQL has no timeout for a commit that waits for a synchronous standby. Such a commit keeps
 /// its server process: at most three for the whole cluster.
@@ -61,8 +63,8 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// # The table
 ///
 /// All clusters of a database share the `health_cluster` table, in the first schema of the
-/// `search_path`. Create it in the service's migrations, here for the `app` role. Otherwise the first
-/// call creates it, which needs `CREATE` on the schema.
+/// `search_path`. Create it in the service's migrations, here for the `app` role. Otherwise the
+/// first call creates it, which needs `CREATE` on the schema.
 ///
 /// ```sql
 /// CREATE TABLE IF NOT EXISTS health_cluster (
@@ -89,20 +91,20 @@ const WRONG_SCHEMA: [&str; 7] = [
 ///
 /// # Failover
 ///
-/// The store closes a connection to a standby or a read-only server, and resolves the address again.
-/// For a URL with several hosts use `connect` or `connect_with`, which find the primary. With a pool
-/// its driver selects the host: `sqlx` takes only one, and `deadpool` tries one after the other and
-/// needs `target_session_attrs=read-write`.
+/// The store closes a connection to a standby or a read-only server, and resolves the address
+/// again. For a URL with several hosts use `connect` or `connect_with`, which find the primary.
+/// With a pool its driver selects the host: `sqlx` takes only one, and `deadpool` tries one after
+/// the other and needs `target_session_attrs=read-write`.
 ///
-/// With **asynchronous replication the new primary may lack the
-/// last writes**. Then a leader may get an epoch that another one already had. If that matters, list
-/// the standby in `synchronous_standby_names`.
+/// With **asynchronous replication the new primary may lack the last writes**. Then a leader may
+/// get an epoch that another one already had. If that matters, list the standby in
+/// `synchronous_standby_names`.
 ///
 /// # Only the latest leader writes
 ///
-/// A leader that was suspended may not know yet that there is a new one. So compare its epoch in the
-/// transaction in which it writes. A table of the service holds the highest epoch that has written.
-/// It needs a `bigint`, because epochs start at the Unix time in milliseconds:
+/// A leader that was suspended may not know yet that there is a new one. So compare its epoch in
+/// the transaction in which it writes. A table of the service holds the highest epoch that has
+/// written. It needs a `bigint`, because epochs start at the Unix time in milliseconds:
 ///
 /// ```sql
 /// CREATE TABLE scheduler (epoch bigint NOT NULL);
@@ -131,8 +133,8 @@ const WRONG_SCHEMA: [&str; 7] = [
 /// # }
 /// ```
 ///
-/// The row is locked until the transaction ends. So the transactions of two leaders never overlap, and
-/// what the new leader reads after its `UPDATE` is not changed by the old one.
+/// The row is locked until the transaction ends. So the transactions of two leaders never overlap,
+/// and what the new leader reads after its `UPDATE` is not changed by the old one.
 ///
 /// # Examples
 ///
@@ -153,7 +155,8 @@ pub struct PostgresStore {
 }
 
 impl PostgresStore {
-    /// Creates a store that opens its connections with the [settings of the service's pool](PostgresConnector).
+    /// Creates a store that opens its connections with the
+    /// [settings of the service's pool](PostgresConnector).
     ///
     /// `cluster` is the name of the cluster. Services that share a database need different names.
     pub fn new(pool: impl Into<PostgresConnector>, cluster: impl Into<String>) -> Self {
@@ -165,9 +168,11 @@ impl PostgresStore {
         }
     }
 
-    /// Creates a store from `postgres://user:password@db1:5432,db2:5432/database` or `host=… user=… dbname=…`. Use it
-    /// to follow a failover: the store connects on its first call, to the primary among the hosts. TLS is as for
-    /// [`ConnectionSource::connect`](crate::ConnectionSource::connect), and `cluster` as for [`new`](Self::new).
+    /// Creates a store from `postgres://user:password@db1:5432,db2:5432/database` or
+    /// `host=… user=… dbname=…`. Use it to follow a failover: the store connects on its first call,
+    /// to the primary among the hosts. TLS is as for
+    /// [`ConnectionSource::connect`](crate::ConnectionSource::connect), and `cluster` as for
+    /// [`new`](Self::new).
     ///
     /// # Errors
     ///
@@ -178,8 +183,8 @@ impl PostgresStore {
         Ok(Self::new(PostgresConnector(connector), cluster))
     }
 
-    /// Creates a store like [`connect`](Self::connect), but from the service's configuration and TLS connector. Use it
-    /// for settings that a URL cannot express, or for another TLS library.
+    /// Creates a store like [`connect`](Self::connect), but from the service's configuration and
+    /// TLS connector. Use it for settings that a URL cannot express, or for another TLS library.
     ///
     /// # Errors
     ///
@@ -263,7 +268,8 @@ impl PostgresStore {
         } else {
             timeouts(LOCK_TIMEOUT, STATEMENT_TIMEOUT)
         };
-        // Under a stricter `default_transaction_isolation`, calls for different keys would conflict.
+        // Under a stricter `default_transaction_isolation`, calls for different keys would
+        // conflict.
         let sql = format!(
             "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; {settings}; {sql}; {}",
             Target::Writable.sql()

@@ -44,7 +44,8 @@ impl Availability {
         })
     }
 
-    /// The most severe problem. A primary that serves only reads is degraded, unless `needs_writes`.
+    /// The most severe problem. A primary that serves only reads is degraded, unless
+    /// `needs_writes`.
     pub(crate) fn problem(&self, needs_writes: bool) -> Option<Assessment> {
         let (status, text) = if has(&self.cluster, "cluster_state", "fail") {
             (Status::Unhealthy, "cluster is down (CLUSTERDOWN)")
@@ -104,8 +105,8 @@ impl Availability {
         if !policy.starts_with("volatile") {
             return policy != "noeviction";
         }
-        // These policies evict only keys that expire: `db0:keys=7,expires=0,avg_ttl=0`. Redis 8 has other fields that
-        // begin with `db`, such as `db0_distrib_strings_sizes`.
+        // These policies evict only keys that expire: `db0:keys=7,expires=0,avg_ttl=0`. Redis 8 has
+        // other fields that begin with `db`, such as `db0_distrib_strings_sizes`.
         let databases = self.info.keys().filter(|name| name.starts_with("db"));
         databases
             .filter_map(|name| self.info.get::<String>(name))

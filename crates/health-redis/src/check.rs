@@ -33,14 +33,15 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 /// | the pool has served no command for [a minute](Self::progress_timeout), or has never served the check | unhealthy |
 /// | the cluster serves only some slots | degraded |
 ///
-/// The state comes from `INFO` and, where they apply, `CLUSTER INFO` and `CONFIG GET`. A command that
-/// the server refuses is skipped, unless an option needs it. Write a custom check for Redis behind a proxy without
-/// `INFO`, such as twemproxy.
+/// The state comes from `INFO` and, where they apply, `CLUSTER INFO` and `CONFIG GET`. A command
+/// that the server refuses is skipped, unless an option needs it. Write a custom check for Redis
+/// behind a proxy without `INFO`, such as twemproxy.
 ///
-/// The check is registered as `redis`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
-/// after 3 failures, and recovers after 2 successes. Its details are `latency_ms` (of the `PING`; absent without a
-/// response), and, as far as they are checked, `role`, `connected_replicas`, `link_down_seconds`, `used_memory_bytes`,
-/// `max_memory_bytes`, `used_memory_percent` and `eviction_policy`.
+/// The check is registered as `redis`, is non-critical, and runs every 5 s with a timeout of 5 s.
+/// It becomes unhealthy after 3 failures, and recovers after 2 successes. Its details are
+/// `latency_ms` (of the `PING`; absent without a response), and, as far as they are checked,
+/// `role`, `connected_replicas`, `link_down_seconds`, `used_memory_bytes`, `max_memory_bytes`,
+/// `used_memory_percent` and `eviction_policy`.
 ///
 /// # Examples
 ///
@@ -74,8 +75,9 @@ impl RedisCheck {
         }
     }
 
-    /// Creates a check with a [dedicated connection](ConnectionSource::connect) to a `redis://` or `rediss://` URL,
-    /// which the first run opens. Use it if load on the service's connections must not affect the check.
+    /// Creates a check with a [dedicated connection](ConnectionSource::connect) to a `redis://` or
+    /// `rediss://` URL, which the first run opens. Use it if load on the service's connections must
+    /// not affect the check.
     ///
     /// # Errors
     ///
@@ -84,24 +86,26 @@ impl RedisCheck {
         ConnectionSource::connect(url).map(Self::new)
     }
 
-    /// Makes the check unhealthy unless the server has this role. Use it to notice an address that leads to the wrong
-    /// server after a failover. A primary must also accept writes, and a replica must have a link to its primary.
+    /// Makes the check unhealthy unless the server has this role. Use it to notice an address that
+    /// leads to the wrong server after a failover. A primary must also accept writes, and a replica
+    /// must have a link to its primary.
     pub fn expect_role(mut self, role: DatabaseRole) -> Self {
         self.role = Some(role);
         self
     }
 
-    /// Also checks how much of `maxmemory` is in use. The default [`limits`](Self::limits) are 0.8 and 0.95.
+    /// Also checks how much of `maxmemory` is in use. The default [`limits`](Self::limits) are 0.8
+    /// and 0.95.
     ///
-    /// Use it for a server that must not lose data; a cache that evicts is full by design. A server without `maxmemory`
-    /// is degraded, because its limit is unknown.
+    /// Use it for a server that must not lose data; a cache that evicts is full by design. A server
+    /// without `maxmemory` is degraded, because its limit is unknown.
     pub fn watch_memory(mut self) -> Self {
         self.memory.get_or_insert(LIMITS);
         self
     }
 
-    /// Sets the fractions of `maxmemory` from which the check is degraded and unhealthy, and implies
-    /// [`watch_memory`](Self::watch_memory). The defaults are 0.8 and 0.95.
+    /// Sets the fractions of `maxmemory` from which the check is degraded and unhealthy, and
+    /// implies [`watch_memory`](Self::watch_memory). The defaults are 0.8 and 0.95.
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
@@ -109,9 +113,9 @@ impl RedisCheck {
         self
     }
 
-    /// Sets how long a full pool may serve no command before the check is unhealthy. The default is 60 s. Raise it if the
-    /// service holds all its connections, or lets requests wait for one, for longer than that. It has no effect on a
-    /// source that is not a pool.
+    /// Sets how long a full pool may serve no command before the check is unhealthy. The default is
+    /// 60 s. Raise it if the service holds all its connections, or lets requests wait for one, for
+    /// longer than that. It has no effect on a source that is not a pool.
     ///
     /// Registration fails if it is zero.
     pub fn progress_timeout(mut self, timeout: Duration) -> Self {
@@ -173,7 +177,8 @@ impl Check for RedisCheck {
         };
         let result = self.pool.run(deadline, queries).await;
 
-        // A former primary may also respond with an error, such as `MASTERDOWN`, before it shows its role.
+        // A former primary may also respond with an error, such as `MASTERDOWN`, before it shows
+        // its role.
         if self.role != state.replication.as_ref().map(Replication::role) {
             self.source.close_dedicated();
         }

@@ -19,8 +19,8 @@ use crate::pool::SharedPool;
 /// How many redirections of a cluster a command follows.
 const MAX_REDIRECTS: usize = 5;
 
-/// The way in which a check or a lag source reaches the server. You rarely name this type, because these convert into
-/// it:
+/// The way in which a check or a lag source reaches the server. You rarely name this type, because
+/// these convert into it:
 ///
 /// | from | connection | after an outage |
 /// |---|---|---|
@@ -29,13 +29,15 @@ const MAX_REDIRECTS: usize = 5;
 /// | `deadpool_redis::Pool` (`deadpool` feature) | from the pool | connects again |
 /// | `redis::Client` | dedicated, kept for the next time | connects again |
 ///
-/// On a shared connection at most one command is in flight: while a command awaits its response, no other is sent. The
-/// timeouts of a shared connection apply as well; by default the `redis` crate waits 500 ms for a response.
+/// On a shared connection at most one command is in flight: while a command awaits its response, no
+/// other is sent. The timeouts of a shared connection apply as well; by default the `redis` crate
+/// waits 500 ms for a response.
 ///
-/// A dedicated connection to a server in another role than expected is closed, so that the next one follows a failover.
+/// A dedicated connection to a server in another role than expected is closed, so that the next one
+/// follows a failover.
 ///
-/// In a Redis cluster, only a dedicated connection follows redirections to other nodes. A connection or the service's
-/// pool reaches the keys of one node.
+/// In a Redis cluster, only a dedicated connection follows redirections to other nodes. A
+/// connection or the service's pool reaches the keys of one node.
 ///
 /// If the compiler reports that one of these does not convert, its feature is off, or the service
 /// uses another version of its crate: `cargo tree --duplicates` lists both.
@@ -94,27 +96,28 @@ impl From<Client> for ConnectionSource {
 }
 
 impl ConnectionSource {
-    /// Creates a source with a dedicated connection to `redis://[[user]:password@]host[:port][/database]`. The first
-    /// command opens the connection.
+    /// Creates a source with a dedicated connection to
+    /// `redis://[[user]:password@]host[:port][/database]`. The first command opens the connection.
     ///
     /// `rediss://` uses TLS, and verifies the server against the system's root certificates. With
     /// `#insecure` at the end of the URL, any certificate is accepted.
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed, or needs root certificates and the system has none. TLS also fails without a
-    /// crypto provider: one that the process has installed, or the one selected by the `ring` or `aws-lc-rs` feature.
-    /// An unreachable server is not an error here.
+    /// Fails if the URL is malformed, or needs root certificates and the system has none. TLS also
+    /// fails without a crypto provider: one that the process has installed, or the one selected by
+    /// the `ring` or `aws-lc-rs` feature. An unreachable server is not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidSettings> {
         Ok(Self::dedicated(Connector::parse(url, None)?.into()))
     }
 
-    /// Creates a source like [`connect`](Self::connect), with these TLS settings. Use it for a private authority or a
-    /// client certificate.
+    /// Creates a source like [`connect`](Self::connect), with these TLS settings. Use it for a
+    /// private authority or a client certificate.
     ///
     /// # Errors
     ///
-    /// Fails as [`connect`](Self::connect) does, and unless the URL is `rediss://` without `#insecure`.
+    /// Fails as [`connect`](Self::connect) does, and unless the URL is `rediss://` without
+    /// `#insecure`.
     ///
     /// # Examples
     ///
@@ -241,7 +244,8 @@ impl Dedicated {
         Ok(response)
     }
 
-    /// Without a password the client connects to any server, also to one that is full or requires a password.
+    /// Without a password the client connects to any server, also to one that is full or requires a
+    /// password.
     async fn connect_and_ping(&self, node: Option<&Node>) -> Result<Connection, ServerError> {
         let mut connection = self.connector.connect(node).await?;
         let response = redis::cmd("PING")
@@ -268,15 +272,16 @@ impl Dedicated {
         {
             return Ok(response);
         }
-        // The server may have closed an idle connection, which says nothing about its present state.
+        // The server may have closed an idle connection, which says nothing about its present
+        // state.
         let connection = self.connector.connect(node).await?;
         self.send_on(connection, redirect, command)
             .await
             .map_err(server_error)
     }
 
-    /// Sends `command` on `connection`, and keeps the connection if there is a response. A connection that cannot write
-    /// is closed, because it may lead to a former primary.
+    /// Sends `command` on `connection`, and keeps the connection if there is a response. A
+    /// connection that cannot write is closed, because it may lead to a former primary.
     async fn send_on(
         &self,
         mut connection: Connection,

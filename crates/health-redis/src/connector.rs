@@ -123,7 +123,8 @@ impl Connector {
             };
 
             let stream = match (handshake(tls, address, host).await, self.server()) {
-                // Managed clusters announce IP addresses, but have a certificate for the name in the URL.
+                // Managed clusters announce IP addresses, but have a certificate for the name in
+                // the URL.
                 (Err(_), Some((name, _))) if name != *host => handshake(tls, address, &name).await,
                 (stream, _) => stream,
             };

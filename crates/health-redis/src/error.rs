@@ -25,7 +25,8 @@ pub(crate) fn server_error(error: RedisError) -> ServerError {
     ServerError::new(kind).quoting(without_arguments(&error.to_string()))
 }
 
-/// Converts an error of the service's `MultiplexedConnection`, and adds the remedy if the connection is closed.
+/// Converts an error of the service's `MultiplexedConnection`, and adds the remedy if the
+/// connection is closed.
 pub(crate) fn multiplexed_error(error: RedisError) -> ServerError {
     let words = error.to_string();
     match server_error(error) {
@@ -47,7 +48,8 @@ fn error_reply(code: &str, words: &str) -> ServerError {
     ServerError::new(kind).quoting(format_args!("{code} {words}"))
 }
 
-/// Redis repeats the arguments of an unknown command. Those of `AUTH` and `HELLO` contain the password.
+/// Redis repeats the arguments of an unknown command. Those of `AUTH` and `HELLO` contain the
+/// password.
 fn without_arguments(words: &str) -> &str {
     let split = words.split_once(", with args beginning with");
     split.map_or(words, |(before, _)| before)
@@ -72,7 +74,8 @@ pub(crate) fn pool_error(error: deadpool_redis::PoolError, has_connections: bool
 #[cfg(feature = "deadpool")]
 pub(crate) fn extra_login_error(error: RedisError) -> ServerError {
     match server_error(error) {
-        // A server at `maxclients` says so and closes the connection. The client reports only the closing.
+        // A server at `maxclients` says so and closes the connection. The client reports only the
+        // closing.
         error if *error.kind() == ErrorKind::Ended => {
             ServerError::new(ErrorKind::TooManyConnections)
         }

@@ -18,13 +18,15 @@ const EXPIRY_SECONDS: u64 = 300;
 /// How long the server has to respond to a login or a ping beside a full pool.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An adapter that lets a `KeyValueCheck` from `health-checks` write to a Redis server and read the value back.
+/// An adapter that lets a `KeyValueCheck` from `health-checks` write to a Redis server and read the
+/// value back.
 ///
 /// Each value expires after 300 s.
 ///
-/// For a cluster, [`connect`](Self::connect) to any node. Each run of `KeyValueCheck` uses a new key, and
-/// so tests a random shard. Once a run has met a dead shard, the check fails until that shard's slots are
-/// served again. [`RedisCheck`](crate::RedisCheck) reports a dead shard as soon as the cluster does.
+/// For a cluster, [`connect`](Self::connect) to any node. Each run of `KeyValueCheck` uses a new
+/// key, and so tests a random shard. Once a run has met a dead shard, the check fails until that
+/// shard's slots are served again. [`RedisCheck`](crate::RedisCheck) reports a dead shard as soon
+/// as the cluster does.
 #[derive(Debug)]
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisKeyValue {
@@ -42,7 +44,8 @@ impl RedisKeyValue {
         }
     }
 
-    /// Creates an adapter with a [dedicated connection](ConnectionSource::connect), which the first command opens.
+    /// Creates an adapter with a [dedicated connection](ConnectionSource::connect), which the first
+    /// command opens.
     ///
     /// # Errors
     ///
@@ -51,9 +54,9 @@ impl RedisKeyValue {
         ConnectionSource::connect(url).map(Self::new)
     }
 
-    /// Sets how long a full pool may serve no command and still count as busy. The default is 60 s. Raise it if the
-    /// service holds all its connections, or lets requests wait for one, for longer than that. With zero, a full pool
-    /// is never busy.
+    /// Sets how long a full pool may serve no command and still count as busy. The default is 60 s.
+    /// Raise it if the service holds all its connections, or lets requests wait for one, for longer
+    /// than that. With zero, a full pool is never busy.
     pub fn progress_timeout(mut self, timeout: Duration) -> Self {
         self.pool.set_progress_timeout(timeout);
         self

@@ -1,5 +1,5 @@
-//! Sources of replication lag for [`health-lag`](health_lag): the replicas of a primary, and a replica by
-//! itself.
+//! Sources of replication lag for [`health-lag`](health_lag): the replicas of a primary, and a
+//! replica by itself.
 //!
 //! ```
 //! # fn watch(connection: redis::aio::ConnectionManager) -> Result<(), Box<dyn std::error::Error>> {
@@ -21,9 +21,10 @@
 //!
 //! Positions are offsets of the replication stream, in bytes. The epoch is the replication id.
 //!
-//! A replica counts as promoted, and is no longer monitored, only while the source's primary is that very server. So
-//! use an address for the primary that follows a failover. Meanwhile a dedicated connection to the promoted replica is
-//! replaced at most once a second, in case its address moves too.
+//! A replica counts as promoted, and is no longer monitored, only while the source's primary is
+//! that very server. So use an address for the primary that follows a failover. Meanwhile a
+//! dedicated connection to the promoted replica is replaced at most once a second, in case its
+//! address moves too.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -60,15 +61,17 @@ const SYNCHRONISING: &str = "the replica is being sent the whole data set";
 
 /// A lag source for all connected replicas of a primary.
 ///
-/// Use it to monitor replication through a connection to the primary alone. It reads `INFO replication`.
+/// Use it to monitor replication through a connection to the primary alone. It reads
+/// `INFO replication`.
 ///
-/// What each replica has acknowledged is compared with `master_repl_offset`. The name of a replica is its address and
-/// port. Its detail is `state`.
+/// What each replica has acknowledged is compared with `master_repl_offset`. The name of a replica
+/// is its address and port. Its detail is `state`.
 ///
-/// A replica acknowledges once a second, so its lag is up to a second old; [`RedisReplica`] reads the
-/// present one. The primary lists only connected replicas, so the source is told how many there should be.
-/// A replica counts once it has loaded the whole data set and has acknowledged a position. So an additional one raises no
-/// alert, and a required one is missing during each full copy.
+/// A replica acknowledges once a second, so its lag is up to a second old; [`RedisReplica`] reads
+/// the present one. The primary lists only connected replicas, so the source is told how many there
+/// should be. A replica counts once it has loaded the whole data set and has acknowledged a
+/// position. So an additional one raises no alert, and a required one is missing during each full
+/// copy.
 ///
 /// # Examples
 ///
@@ -86,7 +89,8 @@ pub struct RedisPrimary {
 }
 
 impl RedisPrimary {
-    /// Creates a source that queries the primary through the service's [connection, pool or client](ConnectionSource).
+    /// Creates a source that queries the primary through the service's
+    /// [connection, pool or client](ConnectionSource).
     ///
     /// `replicas` is the number of replicas that should be connected: see [`Expected::AtLeast`].
     pub fn new(source: impl Into<ConnectionSource>, replicas: usize) -> Self {
@@ -96,8 +100,8 @@ impl RedisPrimary {
         }
     }
 
-    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the primary, which the first poll
-    /// opens. `replicas` is as for [`new`](Self::new).
+    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the primary,
+    /// which the first poll opens. `replicas` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
@@ -109,13 +113,14 @@ impl RedisPrimary {
 
 /// A lag source for one replica.
 ///
-/// Use it to route reads, because it sees at once what the replica has applied (`slave_repl_offset`).
+/// Use it to route reads, because it sees at once what the replica has applied
+/// (`slave_repl_offset`).
 ///
-/// With its [primary](Self::primary) the lag is known even while the two are not connected. A replica without a link is
-/// stalled at once, even if it has everything.
+/// With its [primary](Self::primary) the lag is known even while the two are not connected. A
+/// replica without a link is stalled at once, even if it has everything.
 ///
-/// Without its primary, the replica is compared with what it has received. That is only a lower bound:
-/// it misses a slow link, and a silent one until `repl-timeout`.
+/// Without its primary, the replica is compared with what it has received. That is only a lower
+/// bound: it misses a slow link, and a silent one until `repl-timeout`.
 ///
 /// # Examples
 ///
@@ -137,8 +142,9 @@ pub struct RedisReplica {
 }
 
 impl RedisReplica {
-    /// Creates a source that queries the replica through the service's [connection, pool or client](ConnectionSource).
-    /// `name` is the follower's name in messages and metrics.
+    /// Creates a source that queries the replica through the service's
+    /// [connection, pool or client](ConnectionSource). `name` is the follower's name in messages
+    /// and metrics.
     pub fn new(name: impl Into<String>, replica: impl Into<ConnectionSource>) -> Self {
         Self {
             name: name.into(),
@@ -148,8 +154,8 @@ impl RedisReplica {
         }
     }
 
-    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the replica, which the first poll
-    /// opens. `name` is as for [`new`](Self::new).
+    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the replica,
+    /// which the first poll opens. `name` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
@@ -158,14 +164,15 @@ impl RedisReplica {
         Ok(Self::new(name, ConnectionSource::connect(url)?))
     }
 
-    /// Sets the primary to compare the replica with, which turns a lower bound into a proven lag. In a cascade, pass
-    /// the server at the top.
+    /// Sets the primary to compare the replica with, which turns a lower bound into a proven lag.
+    /// In a cascade, pass the server at the top.
     pub fn primary(mut self, primary: impl Into<ConnectionSource>) -> Self {
         self.primary = Some(primary.into());
         self
     }
 
-    /// Whether the address of the primary leads to the replica. No two primaries share a replication id.
+    /// Whether the address of the primary leads to the replica. No two primaries share a
+    /// replication id.
     async fn is_promoted(&self, replica: &InfoDict) -> bool {
         let (Ok(own), Some(primary)) = (primary_position(replica), &self.primary) else {
             return false;
@@ -174,8 +181,8 @@ impl RedisReplica {
         primary.is_ok_and(|primary| primary.replication_id == own.replication_id)
     }
 
-    /// Closes the connection to a promoted replica, whose address may have moved. This state can last, and a source is
-    /// polled many times a second while callers wait, so the rate is limited.
+    /// Closes the connection to a promoted replica, whose address may have moved. This state can
+    /// last, and a source is polled many times a second while callers wait, so the rate is limited.
     fn close_promoted(&self) {
         let now = server::now();
         let mut closed_at = lock(&self.closed_at);
@@ -249,8 +256,8 @@ impl LagSource for RedisReplica {
 ///
 /// # Errors
 ///
-/// Fails if the server is a replica, or if the query fails or takes more than a minute. The write has happened all the
-/// same, so read from the primary instead of failing the request.
+/// Fails if the server is a replica, or if the query fails or takes more than a minute. The write
+/// has happened all the same, so read from the primary instead of failing the request.
 ///
 /// # Cancel safety
 ///
@@ -329,8 +336,8 @@ fn replicas(info: &InfoDict) -> Result<Readings, SourceError> {
     Ok(readings)
 }
 
-/// Reads `ip=10.0.0.7,port=6379,state=online,offset=14,lag=0`. `lag` is not the replication lag: it is
-/// the time since the last message of the replica.
+/// Reads `ip=10.0.0.7,port=6379,state=online,offset=14,lag=0`. `lag` is not the replication lag: it
+/// is the time since the last message of the replica.
 fn connected_replica(line: &str, primary: StreamPosition) -> Option<FollowerReading> {
     let fields: HashMap<&str, &str> = line
         .split(',')

@@ -1,7 +1,8 @@
 //! A health check and replication lag sources for Redis.
 //!
-//! Pass the service's connection or pool to [`RedisCheck`], so that the check sees what your commands see. Or pass a URL
-//! to give it a [dedicated connection](ConnectionSource::connect), which uses TLS for `rediss://`.
+//! Pass the service's connection or pool to [`RedisCheck`], so that the check sees what your
+//! commands see. Or pass a URL to give it a [dedicated connection](ConnectionSource::connect),
+//! which uses TLS for `rediss://`.
 //!
 //! ```
 //! # #[cfg(feature = "deadpool")]
@@ -15,8 +16,9 @@
 //! # }
 //! ```
 //!
-//! To test a full round trip, use [`RedisKeyValue`] or [`RedisPubSub`] with the `KeyValueCheck` or `PubSubCheck` from
-//! `health-checks`. The `lag` feature adds the `lag` module, which has the sources for `health-lag`.
+//! To test a full round trip, use [`RedisKeyValue`] or [`RedisPubSub`] with the `KeyValueCheck` or
+//! `PubSubCheck` from `health-checks`. The `lag` feature adds the `lag` module, which has the
+//! sources for `health-lag`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod availability;

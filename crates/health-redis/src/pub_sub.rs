@@ -16,10 +16,11 @@ use crate::connection::ConnectionSource;
 use crate::connector::Connector;
 use crate::error::{adapter_error, server_error};
 
-/// An adapter that lets a `PubSubCheck` from `health-checks` send a message through a Redis channel.
+/// An adapter that lets a `PubSubCheck` from `health-checks` send a message through a Redis
+/// channel.
 ///
-/// It keeps one connection for publishing. Each subscription has a dedicated connection, as Redis requires; dropping
-/// the subscription closes it. In a cluster, both use the node of the URL.
+/// It keeps one connection for publishing. Each subscription has a dedicated connection, as Redis
+/// requires; dropping the subscription closes it. In a cluster, both use the node of the URL.
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisPubSub {
     connector: Arc<Connector>,
@@ -32,7 +33,8 @@ impl RedisPubSub {
         Self::with_connector(client.into())
     }
 
-    /// Creates an adapter from a URL as for [`ConnectionSource::connect`]. It connects when it is first used.
+    /// Creates an adapter from a URL as for [`ConnectionSource::connect`]. It connects when it is
+    /// first used.
     ///
     /// # Errors
     ///
@@ -41,12 +43,13 @@ impl RedisPubSub {
         Connector::parse(url, None).map(Self::with_connector)
     }
 
-    /// Creates an adapter like [`connect`](Self::connect), with these TLS settings. Use it for a private authority or a
-    /// client certificate.
+    /// Creates an adapter like [`connect`](Self::connect), with these TLS settings. Use it for a
+    /// private authority or a client certificate.
     ///
     /// # Errors
     ///
-    /// Fails as [`connect`](Self::connect) does, and unless the URL is `rediss://` without `#insecure`.
+    /// Fails as [`connect`](Self::connect) does, and unless the URL is `rediss://` without
+    /// `#insecure`.
     pub fn connect_with(url: &str, tls: Tls) -> Result<Self, InvalidSettings> {
         Connector::parse(url, Some(tls)).map(Self::with_connector)
     }

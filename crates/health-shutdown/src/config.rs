@@ -10,8 +10,9 @@ use serde::Deserialize;
 
 /// The options of a shutdown, as read from the service's configuration.
 ///
-/// Make it a field of your configuration, and pass it to [`configure`](crate::ShutdownBuilder::configure).
-/// A missing key keeps the value that the code has set. An unknown key is an error.
+/// Make it a field of your configuration, and pass it to
+/// [`configure`](crate::ShutdownBuilder::configure). A missing key keeps the value that the code
+/// has set. An unknown key is an error.
 ///
 /// | key | value |
 /// |---|---|

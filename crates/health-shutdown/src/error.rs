@@ -13,7 +13,8 @@ use health_core::worker::TaskOutput;
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The drain delay takes four fifths of the deadline or more. The last fifth is reserved for later steps.
+    /// The drain delay takes four fifths of the deadline or more. The last fifth is reserved for
+    /// later steps.
     #[error(
         "the drain delay of {drain_delay:?} leaves nothing of the deadline of {deadline:?} for requests; \
          shorten the delay or extend the deadline"
@@ -77,8 +78,8 @@ pub enum Error {
 
 health_core::integration::debug_as_sentence!(Error);
 
-/// The result of a task, with its error as text. Displaying an error runs user code, so call this where panics are
-/// caught.
+/// The result of a task, with its error as text. Displaying an error runs user code, so call this
+/// where panics are caught.
 pub(crate) fn task_result<E>(output: impl TaskOutput<E>) -> Result<(), String> {
     output.into_result().map_err(|error| error_chain(&*error))
 }

@@ -1,4 +1,5 @@
-//! Writes to stderr and the termination log. Both may block, so each write has a thread and a timeout.
+//! Writes to stderr and the termination log. Both may block, so each write has a thread and a
+//! timeout.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -22,7 +23,8 @@ type Writer = Box<dyn FnOnce() -> io::Result<()> + Send>;
 #[derive(Clone, Debug)]
 pub(crate) struct Output {
     pub(crate) prints: bool,
-    /// `None` if the file does not exist. Locked during a write, so that an older state never replaces a newer one.
+    /// `None` if the file does not exist. Locked during a write, so that an older state never
+    /// replaces a newer one.
     pub(crate) termination_log: Option<Arc<Mutex<PathBuf>>>,
 }
 

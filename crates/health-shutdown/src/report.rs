@@ -12,8 +12,8 @@ use tokio::task::{self, AbortHandle};
 
 use crate::watchdog::Watchdog;
 
-/// The exit code of a shutdown that began because a startup task, a worker or a critical check failed, or because of
-/// [`Shutdown::fail`](crate::Shutdown::fail).
+/// The exit code of a shutdown that began because a startup task, a worker or a critical check
+/// failed, or because of [`Shutdown::fail`](crate::Shutdown::fail).
 pub const EXIT_FAILED: u8 = 70;
 /// The exit code of a shutdown in which a step or server failed, or that began because of a panic.
 pub const EXIT_STEP: u8 = 71;
@@ -25,7 +25,8 @@ pub(crate) const SIGINT: &str = "SIGINT";
 
 /// The reason why a shutdown began. If there are several, the first one counts.
 ///
-/// Match on it to tell a deployment from a failure. It is serialized as `{"kind":"signal","detail":"SIGTERM"}`.
+/// Match on it to tell a deployment from a failure. It is serialized as
+/// `{"kind":"signal","detail":"SIGTERM"}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "kind", content = "detail", rename_all = "lowercase")]
 #[non_exhaustive]
@@ -34,14 +35,16 @@ pub enum Reason {
     Signal(&'static str),
     /// The service called [`Shutdown::request`](crate::Shutdown::request) with this text.
     Requested(String),
-    /// A critical check failed for as long as the [`CriticalPolicy`](crate::CriticalPolicy) allows, or a recovery
-    /// action is restarting the process.
+    /// A critical check failed for as long as the [`CriticalPolicy`](crate::CriticalPolicy) allows,
+    /// or a recovery action is restarting the process.
     Critical(String),
     /// A [worker](crate::Shutdown::spawn_worker) hung, panicked or returned.
     Worker(String),
-    /// A [server](crate::Shutdown::spawn_server) failed, panicked or returned before it was asked to stop.
+    /// A [server](crate::Shutdown::spawn_server) failed, panicked or returned before it was asked
+    /// to stop.
     Server(String),
-    /// A [startup task](crate::Shutdown::spawn_startup) failed or panicked, or the node did not start.
+    /// A [startup task](crate::Shutdown::spawn_startup) failed or panicked, or the node did not
+    /// start.
     Startup(String),
     /// A task or thread of the process panicked.
     Panic(String),
@@ -90,7 +93,8 @@ impl fmt::Display for Reason {
 pub(crate) struct Failure {
     /// What has failed, such as ``worker `ingest` panicked``. The endpoints serve only this.
     pub(crate) summary: String,
-    /// The text of the error or the panic, which may contain a secret that redaction cannot recognize.
+    /// The text of the error or the panic, which may contain a secret that redaction cannot
+    /// recognize.
     pub(crate) error: Option<String>,
 }
 
@@ -198,9 +202,10 @@ impl StepResult {
 
 /// The result of a shutdown, or its progress so far.
 ///
-/// Return [`exit_process`](Self::exit_process) from `main`. In a test, assert on [`exit_code`](Self::exit_code).
-/// `Display` writes a summary and a line for each step, and `Serialize` gives the same facts to programs.
-/// Both quote errors and panics, so do not serve them to clients. `/health/extensions/shutdown` leaves those out.
+/// Return [`exit_process`](Self::exit_process) from `main`. In a test, assert on
+/// [`exit_code`](Self::exit_code). `Display` writes a summary and a line for each step, and
+/// `Serialize` gives the same facts to programs. Both quote errors and panics, so do not serve them
+/// to clients. `/health/extensions/shutdown` leaves those out.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 #[must_use = "return `exit_process()` from `main`, or the process exits with 0 even after a failure"]
@@ -220,8 +225,8 @@ pub struct ShutdownReport {
     /// The steps, servers, workers or other code that were still running when the deadline passed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub still_running: Vec<String>,
-    /// The liveness checks that were failing when the shutdown began, and any stall of the runtime. They may
-    /// explain a SIGTERM.
+    /// The liveness checks that were failing when the shutdown began, and any stall of the runtime.
+    /// They may explain a SIGTERM.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub liveness_failures: Vec<String>,
     /// The steps, in the order in which they run.
@@ -282,7 +287,8 @@ impl StepReport {
         }
     }
 
-    /// Whether the step has ended with the failure of `failed_task`, which the reason of the shutdown quotes already.
+    /// Whether the step has ended with the failure of `failed_task`, which the reason of the
+    /// shutdown quotes already.
     pub(crate) fn repeats_failure_of(&self, failed_task: Option<task::Id>) -> bool {
         let Some(task) = &self.task else {
             return false;
@@ -335,7 +341,8 @@ impl ShutdownReport {
         report
     }
 
-    /// The report without the steps that explain nothing: those that succeeded, or repeat the reason.
+    /// The report without the steps that explain nothing: those that succeeded, or repeat the
+    /// reason.
     pub(crate) fn brief(mut self) -> Self {
         self.steps
             .retain(|step| !step.has_succeeded() && !step.repeats_failure_of(self.failed_task));
@@ -426,19 +433,23 @@ impl ShutdownReport {
             .count()
     }
 
-    /// Commits the process to exit, and returns the [exit code](Self::exit_code) for `main` to return.
+    /// Commits the process to exit, and returns the [exit code](Self::exit_code) for `main` to
+    /// return.
     ///
-    /// **`main` must return this value**, so give it a type such as `anyhow::Result<ExitCode>`. After
-    /// `let _ = report.exit_process(); Ok(())` the process exits with 0, even if the report says "exit code 70". A
-    /// supervisor that restarts only after a failure then leaves the service down.
+    /// **`main` must return this value**, so give it a type such as `anyhow::Result<ExitCode>`.
+    /// After `let _ = report.exit_process(); Ok(())` the process exits with 0, even if the report
+    /// says "exit code 70". A supervisor that restarts only after a failure then leaves the service
+    /// down.
     ///
-    /// Call this in `main` itself, after the last shutdown of the process. Tests, libraries and programs that start
-    /// their service again use [`exit_code`](Self::exit_code), because this call cannot be undone.
+    /// Call this in `main` itself, after the last shutdown of the process. Tests, libraries and
+    /// programs that start their service again use [`exit_code`](Self::exit_code), because this
+    /// call cannot be undone.
     ///
-    /// The call returns at once, so the destructors of `main` run, such as a guard that flushes the log. It arms the
-    /// [watchdog](crate::Shutdown#the-watchdog) again, because a destructor may hang, and dropping a runtime waits for
-    /// its `spawn_blocking` tasks. The process has the rest of the deadline plus 500 ms to exit, or 1 s if a worker has
-    /// hung. Then the watchdog ends it, with exit code 124 in place of 0. SIGTERM is ignored meanwhile.
+    /// The call returns at once, so the destructors of `main` run, such as a guard that flushes the
+    /// log. It arms the [watchdog](crate::Shutdown#the-watchdog) again, because a destructor may
+    /// hang, and dropping a runtime waits for its `spawn_blocking` tasks. The process has the rest
+    /// of the deadline plus 500 ms to exit, or 1 s if a worker has hung. Then the watchdog ends it,
+    /// with exit code 124 in place of 0. SIGTERM is ignored meanwhile.
     ///
     /// # Examples
     ///
@@ -462,7 +473,8 @@ impl ShutdownReport {
 
     /// Returns the exit code of the shutdown, without any effect on the process.
     ///
-    /// Use it in tests, and in programs that start their service again. The first row that applies counts:
+    /// Use it in tests, and in programs that start their service again. The first row that applies
+    /// counts:
     ///
     /// | code | meaning |
     /// |---|---|

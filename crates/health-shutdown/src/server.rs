@@ -26,8 +26,8 @@ const ENDED_TOO_EARLY: &str = "the server ended before it was asked to stop taki
 
 /// A future that completes when a server must stop accepting requests.
 ///
-/// Pass it to the server's graceful shutdown, such as axum's `with_graceful_shutdown`. It completes after the drain
-/// delay, when [`Phase::StopIntake`] begins. It is cancel safe.
+/// Pass it to the server's graceful shutdown, such as axum's `with_graceful_shutdown`. It completes
+/// after the drain delay, when [`Phase::StopIntake`] begins. It is cancel safe.
 #[derive(Debug)]
 #[must_use = "pass it to the server's graceful shutdown"]
 pub struct StopSignal {

@@ -79,7 +79,8 @@ pub(crate) fn spawn(
     Ok(())
 }
 
-/// Begins the shutdown because the task called `name` has failed, and shows the failure in its check.
+/// Begins the shutdown because the task called `name` has failed, and shows the failure in its
+/// check.
 fn fail(shutdown: &Weak<Inner>, name: &str, reporter: &Reporter, how: &str, error: String) {
     let failure = Failure {
         summary: format!("startup task `{name}` {how}"),

@@ -86,7 +86,8 @@ impl SystemdNotifier {
         Ok(())
     }
 
-    /// How often to notify: three times in each interval of the watchdog, so that one message may be late.
+    /// How often to notify: three times in each interval of the watchdog, so that one message may
+    /// be late.
     pub(crate) fn interval(&self) -> Duration {
         let interval = self.watchdog.map_or(INTERVAL, |watchdog| watchdog / 3);
         interval.clamp(Duration::from_millis(1), INTERVAL)

@@ -2,8 +2,8 @@
 //!
 //! The watchdog is armed in two periods:
 //!
-//! 1. While the shutdown is under way: from its beginning until `run` returns, or until its handles or its runtime
-//!    are dropped.
+//! 1. While the shutdown is under way: from its beginning until `run` returns, or until its handles
+//!    or its runtime are dropped.
 //! 2. From the call of `ShutdownReport::exit_process` until the process has exited.
 
 use std::io;
@@ -17,14 +17,17 @@ use health_core::integration::spawn_thread;
 
 use crate::clock;
 
-/// How long the watchdog waits beyond the deadline. A shutdown that uses all its time can still return its report.
+/// How long the watchdog waits beyond the deadline. A shutdown that uses all its time can still
+/// return its report.
 const MARGIN: Duration = Duration::from_millis(500);
-/// How long the process may take to exit after a worker has hung. Its runtime may wait for that worker forever.
+/// How long the process may take to exit after a worker has hung. Its runtime may wait for that
+/// worker forever.
 const EXIT_TIME_AFTER_HANG: Duration = Duration::from_secs(1);
 
 static IS_EXITING: AtomicBool = AtomicBool::new(false);
 
-/// A handle to the thread. The thread starts in advance, because a failing process may be unable to start threads.
+/// A handle to the thread. The thread starts in advance, because a failing process may be unable to
+/// start threads.
 #[derive(Clone, Debug)]
 pub(crate) struct Watchdog(Sender<Event>);
 

@@ -19,7 +19,8 @@ use crate::error::{is_busy, sqlite_error};
 /// The longest that a run waits for the lock of another connection.
 const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Checks that a database file can be opened and read. Optionally it also checks that the file is not damaged.
+/// Checks that a database file can be opened and read. Optionally it also checks that the file is
+/// not damaged.
 ///
 /// | the file | status |
 /// |---|---|
@@ -27,18 +28,20 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// | is locked against readers, as during an import without WAL | degraded; unhealthy after [a minute](Self::progress_timeout) |
 /// | has 0 bytes, which SQLite reads as a database without tables | degraded |
 ///
-/// Each run opens the file again, so it notices a file that was deleted. It does not notice that another valid database
-/// has replaced the file, and it never creates the file.
+/// Each run opens the file again, so it notices a file that was deleted. It does not notice that
+/// another valid database has replaced the file, and it never creates the file.
 ///
-/// The check is registered as `sqlite`, is non-critical, and runs every 5 s with a timeout of 5 s. It becomes unhealthy
-/// after 3 failures, and recovers after 2 successes. Its detail is `latency_ms`.
+/// The check is registered as `sqlite`, is non-critical, and runs every 5 s with a timeout of 5 s.
+/// It becomes unhealthy after 3 failures, and recovers after 2 successes. Its detail is
+/// `latency_ms`.
 ///
-/// **Use WAL and a busy timeout in the service.** Without them the check's reads can fail a write, and after a crash in
-/// a large transaction the check fails until the service has read the file.
+/// **Use WAL and a busy timeout in the service.** Without them the check's reads can fail a write,
+/// and after a crash in a large transaction the check fails until the service has read the file.
 ///
-/// The check only reads, because taking the write lock would make the service's transactions fail. So it does not
-/// notice a stuck writer in WAL mode, where writers do not block readers. To check that the file's directory is
-/// writable and has space left, use `DiskCheck::require_writable` from `health-checks`.
+/// The check only reads, because taking the write lock would make the service's transactions fail.
+/// So it does not notice a stuck writer in WAL mode, where writers do not block readers. To check
+/// that the file's directory is writable and has space left, use `DiskCheck::require_writable` from
+/// `health-checks`.
 ///
 /// # Examples
 ///
@@ -84,7 +87,8 @@ enum FileState {
 impl SqliteCheck {
     /// Creates a check of the database in the file at `path`.
     ///
-    /// Registration fails if `path` is empty or `:memory:`, for which SQLite would create a new database in each run.
+    /// Registration fails if `path` is empty or `:memory:`, for which SQLite would create a new
+    /// database in each run.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self {
             file: DatabaseFile {
@@ -96,8 +100,8 @@ impl SqliteCheck {
         }
     }
 
-    /// Sets how long every run may find the database locked before the check is unhealthy. The default is 60 s. Raise it
-    /// if the service locks out readers for longer than that.
+    /// Sets how long every run may find the database locked before the check is unhealthy. The
+    /// default is 60 s. Raise it if the service locks out readers for longer than that.
     ///
     /// Registration fails if it is zero.
     pub fn progress_timeout(self, timeout: Duration) -> Self {
@@ -105,8 +109,9 @@ impl SqliteCheck {
         self
     }
 
-    /// Makes each run search for damage with [`PRAGMA quick_check`]. That reads the whole file, so use a separate check
-    /// that runs rarely and has a long timeout. Use WAL too, or the run blocks all writes.
+    /// Makes each run search for damage with [`PRAGMA quick_check`]. That reads the whole file, so
+    /// use a separate check that runs rarely and has a long timeout. Use WAL too, or the run blocks
+    /// all writes.
     ///
     /// [`PRAGMA quick_check`]: https://www.sqlite.org/pragma.html#pragma_quick_check
     pub fn enable_quick_check(mut self) -> Self {
@@ -193,7 +198,8 @@ impl DatabaseFile {
         }
     }
 
-    /// Only SQLite may open the file: closing any other descriptor of it would release all locks of the process.
+    /// Only SQLite may open the file: closing any other descriptor of it would release all locks of
+    /// the process.
     async fn read(&self, busy_timeout: Duration) -> Result<FileState, Error> {
         let options = SqliteConnectOptions::new()
             .filename(&self.path)

@@ -9,14 +9,15 @@
 //! # }
 //! ```
 //!
-//! The `cluster` feature adds `SqliteStore`, through which processes on one machine can elect a leader. The store
-//! needs a separate file, not the service's database.
+//! The `cluster` feature adds `SqliteStore`, through which processes on one machine can elect a
+//! leader. The store needs a separate file, not the service's database.
 //!
-//! `bundled` compiles SQLite into the program. Without it, the service's sqlx features select the library, or else
-//! the system's is linked. The store needs SQLite 3.35.
+//! `bundled` compiles SQLite into the program. Without it, the service's sqlx features select the
+//! library, or else the system's is linked. The store needs SQLite 3.35.
 //!
-//! Each connection accesses its file on a separate thread, so a disk that hangs does not block the runtime. If your
-//! service also uses `rusqlite`, both must depend on the same version of `libsqlite3-sys`.
+//! Each connection accesses its file on a separate thread, so a disk that hangs does not block the
+//! runtime. If your service also uses `rusqlite`, both must depend on the same version of
+//! `libsqlite3-sys`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;

@@ -39,21 +39,23 @@ const PUT: &str = "INSERT OR REPLACE INTO health_cluster (cluster, key, version,
 const DELETE: &str = "DELETE FROM health_cluster \
     WHERE cluster = ?1 AND key = ?2 AND version = CAST(?3 AS INTEGER) RETURNING key, version, x''";
 
-/// A cluster store that keeps its records in a SQLite file. Use it to elect a leader among processes on one machine.
+/// A cluster store that keeps its records in a SQLite file. Use it to elect a leader among
+/// processes on one machine.
 ///
-/// - **The store needs a separate file**, not the service's database. It writes every few seconds, and each write fails
-///   the service's open transactions that have read and then want to write.
-/// - The store has two dedicated connections, with one thread each. It creates its `health_cluster` table
-///   whenever that is missing.
-/// - The file must be on a **local disk**. SQLite [cannot coordinate processes] on a network file system,
-///   so [`open`](Self::open) refuses those of Linux. It does not recognize those that run in user space
-///   (FUSE), such as `sshfs`.
+/// - **The store needs a separate file**, not the service's database. It writes every few seconds,
+///   and each write fails the service's open transactions that have read and then want to write.
+/// - The store has two dedicated connections, with one thread each. It creates its `health_cluster`
+///   table whenever that is missing.
+/// - The file must be on a **local disk**. SQLite [cannot coordinate processes] on a network file
+///   system, so [`open`](Self::open) refuses those of Linux. It does not recognize those that run
+///   in user space (FUSE), such as `sshfs`.
 /// - All members must see the same file: containers need a shared volume. After the file was
 ///   deleted or replaced, all calls fail until the member is restarted.
-/// - The file uses the write-ahead log, so reading never waits for a write. Each write is on the disk when
-///   the call ends, so it takes as long as the disk needs, and no epoch is lost in a power failure.
-/// - A member that is suspended in the middle of a write keeps the lock: the others can read, but not write,
-///   until it continues or ends.
+/// - The file uses the write-ahead log, so reading never waits for a write. Each write is on the
+///   disk when the call ends, so it takes as long as the disk needs, and no epoch is lost in a
+///   power failure.
+/// - A member that is suspended in the middle of a write keeps the lock: the others can read, but
+///   not write, until it continues or ends.
 ///
 /// [cannot coordinate processes]: https://www.sqlite.org/wal.html
 ///
@@ -84,8 +86,9 @@ impl SqliteStore {
     ///
     /// # Errors
     ///
-    /// Returns [`StoreError::Refused`] if the file cannot be written, is not a database, or is on a network file
-    /// system. Returns [`StoreError::Unavailable`] if the disk fails, or if a lock prevents the setup for 10 s.
+    /// Returns [`StoreError::Refused`] if the file cannot be written, is not a database, or is on a
+    /// network file system. Returns [`StoreError::Unavailable`] if the disk fails, or if a lock
+    /// prevents the setup for 10 s.
     pub async fn open(
         path: impl Into<PathBuf>,
         cluster: impl Into<String>,
@@ -109,7 +112,8 @@ impl SqliteStore {
         })
     }
 
-    /// Members that still use a file that was deleted would not see those that have created a new one.
+    /// Members that still use a file that was deleted would not see those that have created a new
+    /// one.
     fn require_same_file(&self) -> Result<(), StoreError> {
         match file_id(&self.path) {
             Ok(file) if file == self.file_id => Ok(()),
@@ -129,7 +133,8 @@ impl SqliteStore {
     ) -> Result<Records, StoreError> {
         self.require_same_file()?;
         let connection = &mut *connection.lock().await;
-        // Waits for the statement of a dropped call. Otherwise such statements would queue up behind a lock.
+        // Waits for the statement of a dropped call. Otherwise such statements would queue up
+        // behind a lock.
         connection.ping().await.map_err(store_error)?;
         let query = || {
             query_as::<_, (String, i64, Vec<u8>)>(statement)

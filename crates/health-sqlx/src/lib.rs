@@ -1,4 +1,5 @@
-//! Runs queries through an `sqlx` pool and classifies their errors, for `health-mysql` and `health-postgres`.
+//! Runs queries through an `sqlx` pool and classifies their errors, for `health-mysql` and
+//! `health-postgres`.
 //!
 //! Depend on one of those crates instead: this one has no public API.
 //!

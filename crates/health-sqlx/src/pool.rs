@@ -35,7 +35,8 @@ pub type Classify = fn(&dyn DatabaseError) -> ErrorKind;
 pub struct SharedPool<DB: Database> {
     pool: Pool<DB>,
     classify: Classify,
-    /// The deadline of the last run that logged in outside of the pool. All queries of a run have the same deadline.
+    /// The deadline of the last run that logged in outside of the pool. All queries of a run have
+    /// the same deadline.
     diagnosed_run: Mutex<Option<Instant>>,
     is_login_disabled: AtomicBool,
     /// Whether the pool has provided a connection since a login was last refused.
@@ -57,7 +58,8 @@ where
         }
     }
 
-    /// Sends `sql` on a connection from the pool. `parse` converts the rows and the latency in milliseconds.
+    /// Sends `sql` on a connection from the pool. `parse` converts the rows and the latency in
+    /// milliseconds.
     ///
     /// The connection returns to the pool only if there is a response, and `keep` accepts it.
     ///
@@ -95,11 +97,13 @@ where
 
     /// Acquires a connection.
     ///
-    /// While the server refuses connections, the pool retries until its `acquire_timeout`, and then reports only a
-    /// timeout. So if no connection is available after 100 ms, a login outside of the pool finds the reason.
+    /// While the server refuses connections, the pool retries until its `acquire_timeout`, and then
+    /// reports only a timeout. So if no connection is available after 100 ms, a login outside of
+    /// the pool finds the reason.
     ///
-    /// **As long as the pool delivers in time, a failed login decides nothing**, because the pool's open connections may
-    /// outlive whatever stops a new one. The login only explains a timeout, or shortens the wait in an outage.
+    /// **As long as the pool delivers in time, a failed login decides nothing**, because the pool's
+    /// open connections may outlive whatever stops a new one. The login only explains a timeout, or
+    /// shortens the wait in an outage.
     async fn acquire(&self, deadline: Instant) -> Result<PoolConnection<DB>, ServerError> {
         let connection = async { within(deadline, Stage::Pool, self.wait_for_connection()).await? };
         if !self.needs_login(deadline) {
@@ -137,14 +141,14 @@ where
             && *lock(&self.diagnosed_run) != Some(deadline)
     }
 
-    /// Returns whether the pool has delivered since the last call. After one wait in vain, later ones therefore end at
-    /// the refusal, until the pool delivers before it.
+    /// Returns whether the pool has delivered since the last call. After one wait in vain, later
+    /// ones therefore end at the refusal, until the pool delivers before it.
     fn take_has_delivered(&self) -> bool {
         self.has_delivered.swap(false, Ordering::Relaxed)
     }
 
-    /// Logs in outside of the pool, sends a query, and disconnects. The connection does not count as one of the pool's
-    /// `max_connections`.
+    /// Logs in outside of the pool, sends a query, and disconnects. The connection does not count
+    /// as one of the pool's `max_connections`.
     async fn log_in(&self, deadline: Instant) -> Result<(), ServerError> {
         let options = self.pool.connect_options();
         let login = async move {
@@ -155,7 +159,8 @@ where
         let classify = self.classify;
         let login = login.map(move |result| result.map_err(|error| server_error(error, classify)));
         let result = finish_login(deadline, Box::pin(login)).await;
-        // After any other error the run's next query logs in again, or it would report an outage as a busy pool.
+        // After any other error the run's next query logs in again, or it would report an outage as
+        // a busy pool.
         if result.as_ref().err().is_none_or(rejects_credentials) {
             *lock(&self.diagnosed_run) = Some(deadline);
         }
@@ -193,7 +198,8 @@ fn is_pool_timeout(error: &ServerError) -> bool {
     *error.kind() == ErrorKind::TimedOut(Stage::Pool)
 }
 
-/// Whether a pool that needs a new connection retries after this error. It reports all others by itself.
+/// Whether a pool that needs a new connection retries after this error. It reports all others by
+/// itself.
 fn is_refusal(error: &ServerError) -> bool {
     use ErrorKind::{NotReady, Refused, TooManyConnections};
     matches!(error.kind(), NotReady | Refused | TooManyConnections)
@@ -203,7 +209,8 @@ fn rejects_credentials(error: &ServerError) -> bool {
     *error.kind() == ErrorKind::Credentials
 }
 
-/// Explains a timeout of the pool by the result of a `login`. It stays a timeout only if the server has responded.
+/// Explains a timeout of the pool by the result of a `login`. It stays a timeout only if the server
+/// has responded.
 fn explain(error: ServerError, login: Result<(), ServerError>) -> ServerError {
     match login {
         _ if !is_pool_timeout(&error) => error,

@@ -1,4 +1,5 @@
-//! A replica for tests. The `fault` table says how long a round of its job takes, and whether it kills the process.
+//! A replica for tests. The `fault` table says how long a round of its job takes, and whether it
+//! kills the process.
 //!
 //! It reads `DATABASE_URL`, `HOSTNAME` and `PORT`, and `PERIOD` and `LEASE` in seconds.
 
@@ -45,7 +46,8 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 }
 
 async fn cleanup(pool: PgPool) -> Result<(), BoxError> {
-    // The round keeps one connection, because the pool would hide a restart of the server between the statements.
+    // The round keeps one connection, because the pool would hide a restart of the server between
+    // the statements.
     let mut connection = pool.acquire().await?;
     let fault = sqlx::query_as("SELECT seconds, crashes FROM fault");
     let (seconds, crashes): (i32, bool) = fault.fetch_one(&mut *connection).await?;

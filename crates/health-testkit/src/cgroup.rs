@@ -19,7 +19,8 @@ impl Cgroup {
         Self::new(id, "memory", "memory.limit_in_bytes", "memory.max")
     }
 
-    /// The CPU group that the process `id` creates. Its limit is in microseconds of CPU time per 100 ms.
+    /// The CPU group that the process `id` creates. Its limit is in microseconds of CPU time per
+    /// 100 ms.
     pub fn cpu_for_process(id: u32) -> Self {
         Self::new(id, "cpu", "cpu.cfs_quota_us", "cpu.max")
     }

@@ -52,7 +52,8 @@ pub async fn conforms(open: impl AsyncFn(&'static str) -> SharedStore) {
     dropped_calls_block_nothing(&*store, &*other).await;
 }
 
-/// Tests the shared configuration with the largest documents: a refusal, two changes, and an automatic rollback.
+/// Tests the shared configuration with the largest documents: a refusal, two changes, and an
+/// automatic rollback.
 pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {
     let join = async |name| {
         let health = Health::builder().node_id(name).build();

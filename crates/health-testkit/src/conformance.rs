@@ -55,8 +55,8 @@ pub fn run<S: ServerCheck>(test: &str) {
     alone(test, || block_on(run_on_server::<S>()));
 }
 
-/// Runs the parts of the suite that apply to a file. `create` creates the file, and `check` returns a
-/// check that only reads it. `name` is the name of the check, and `test` is as for [`run`].
+/// Runs the parts of the suite that apply to a file. `create` creates the file, and `check` returns
+/// a check that only reads it. `name` is the name of the check, and `test` is as for [`run`].
 pub fn run_on_file(
     test: &str,
     name: &str,

@@ -36,8 +36,8 @@ pub enum Fault {
     Panic,
 }
 
-/// The faults of one kind of call; by default there are none. Clones share them, so a test can change them at
-/// any time.
+/// The faults of one kind of call; by default there are none. Clones share them, so a test can
+/// change them at any time.
 #[derive(Clone, Debug, Default)]
 pub struct Faults(Arc<Mutex<FaultPlan>>);
 

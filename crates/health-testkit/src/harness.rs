@@ -72,7 +72,8 @@ impl Monitored {
         }
     }
 
-    /// Runs the check a minute later, when it renews its connection. The runtime must have one thread.
+    /// Runs the check a minute later, when it renews its connection. The runtime must have one
+    /// thread.
     pub async fn run_after_a_minute(&self) -> Arc<CheckState> {
         tokio::time::pause();
         tokio::time::advance(Duration::from_secs(61)).await;
@@ -139,8 +140,8 @@ pub fn until(what: &str, holds: impl FnMut() -> bool) {
     until_within(WAIT_LIMIT, what, holds);
 }
 
-/// Waits until a port refuses connections. A dropped listener may not be closed at once: a process that another test is
-/// starting keeps it open until its `exec`.
+/// Waits until a port refuses connections. A dropped listener may not be closed at once: a process
+/// that another test is starting keeps it open until its `exec`.
 pub fn until_closed(address: SocketAddr) {
     until("a closed port", || TcpStream::connect(address).is_err());
 }
@@ -228,7 +229,8 @@ pub fn alone_with_network(test: &str, body: impl FnOnce()) {
     });
 }
 
-/// Like [`alone`], in new mount and network namespaces, for tests that run servers as other users. This needs root.
+/// Like [`alone`], in new mount and network namespaces, for tests that run servers as other users.
+/// This needs root.
 pub fn alone_with_network_as_root(test: &str, body: impl FnOnce()) {
     alone_under("unshare", &["--mount", "--net"], test, body);
 }

@@ -68,8 +68,8 @@ impl Routed {
         .await;
     }
 
-    /// Asserts for three samples that the follower seems no fresher than a write that has just ended, and that it
-    /// cannot apply.
+    /// Asserts for three samples that the follower seems no fresher than a write that has just
+    /// ended, and that it cannot apply.
     pub async fn assert_lacks_write(&self) {
         let written = tokio::time::Instant::now();
         let follower = self.monitor.follower(&self.follower).unwrap();
@@ -96,7 +96,8 @@ pub struct Pager {
 }
 
 impl Pager {
-    /// The limits of the lag are out of reach, so that only stalls, stops and absences raise alerts.
+    /// The limits of the lag are out of reach, so that only stalls, stops and absences raise
+    /// alerts.
     pub fn start(source: impl LagSource) -> Self {
         let options = LagOptions::new()
             .warning(Duration::from_mins(10))
@@ -106,8 +107,8 @@ impl Pager {
         Self::with_options(source, options)
     }
 
-    /// Only a lag of 10 s raises an alert. Returns when the monitor is older than that, so that its age would raise one
-    /// if it were mistaken for a lag.
+    /// Only a lag of 10 s raises an alert. Returns when the monitor is older than that, so that its
+    /// age would raise one if it were mistaken for a lag.
     pub async fn older_than_its_limit(source: impl LagSource) -> Self {
         let options = LagOptions::new()
             .warning(Duration::from_secs(9))
@@ -136,7 +137,8 @@ impl Pager {
         }
     }
 
-    /// Waits until the status and the message of the check, such as `healthy: no followers`, start with `words`.
+    /// Waits until the status and the message of the check, such as `healthy: no followers`, start
+    /// with `words`.
     pub async fn check_says(&self, words: &str) {
         let begin = Instant::now();
         loop {
@@ -150,8 +152,8 @@ impl Pager {
         }
     }
 
-    /// Asserts that the next alerts are these, each as `follower kind event`, where a resolved alert has `recovered`
-    /// or only `ended`. Returns their messages.
+    /// Asserts that the next alerts are these, each as `follower kind event`, where a resolved
+    /// alert has `recovered` or only `ended`. Returns their messages.
     pub async fn receives(&mut self, expected: &[&str]) -> Vec<String> {
         let mut messages = Vec::new();
         for expected in expected {

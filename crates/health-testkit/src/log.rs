@@ -1,7 +1,8 @@
 //! Captures what a thread logs.
 //!
-//! There is one subscriber for the process. With one subscriber for each test, `tracing` can remember
-//! that a log line has no subscriber at the moment when another test uses it for the first time.
+//! There is one subscriber for the process. With one subscriber for each test, `tracing` can
+//! remember that a log line has no subscriber at the moment when another test uses it for the first
+//! time.
 
 use std::cell::RefCell;
 use std::io::{self, Write};
@@ -55,8 +56,8 @@ impl Log {
         Capture(())
     }
 
-    /// Captures at all levels what this thread logs, and what threads log that inherit its dispatcher. Each line names
-    /// its thread.
+    /// Captures at all levels what this thread logs, and what threads log that inherit its
+    /// dispatcher. Each line names its thread.
     pub fn capture_dispatcher(&self) -> tracing::subscriber::DefaultGuard {
         // Without the global subscriber, another test could cache that a call site is disabled.
         drop(self.capture());

@@ -1,4 +1,5 @@
-//! Starts MariaDB servers and replicas of them, or MySQL servers if `HEALTH_MYSQL` is the path of a `mysqld`.
+//! Starts MariaDB servers and replicas of them, or MySQL servers if `HEALTH_MYSQL` is the path of a
+//! `mysqld`.
 //!
 //! Both refuse to run as root. Root runs them as the `mysql` user.
 
@@ -45,8 +46,8 @@ pub async fn start() -> Server {
     server
 }
 
-/// Creates the `service` database, the `app` user without special privileges, and the `watcher` user, who may read the
-/// replication status.
+/// Creates the `service` database, the `app` user without special privileges, and the `watcher`
+/// user, who may read the replication status.
 pub async fn create_users(port: u16) {
     let mut admin = admin(port).await;
     admin.query_drop("CREATE DATABASE service").await.unwrap();
@@ -68,7 +69,8 @@ pub async fn create_users(port: u16) {
     admin.disconnect().await.unwrap();
 }
 
-/// Makes the server refuse further logins of `app`, who must have an open connection. Open connections keep working.
+/// Makes the server refuse further logins of `app`, who must have an open connection. Open
+/// connections keep working.
 pub async fn refuse_further_logins(admin: &mut Conn) {
     // MariaDB refuses every login at its limit of -1.
     let limit = mariadb_or_mysql(-1, 1);
@@ -142,7 +144,8 @@ async fn run_each(admin: &mut Conn, statements: &str) {
     }
 }
 
-/// Makes a server follow `primary` as the superuser. MariaDB starts after its own transactions, by `current_pos`.
+/// Makes a server follow `primary` as the superuser. MariaDB starts after its own transactions, by
+/// `current_pos`.
 pub async fn follow(replica: &Server, primary: &Server, channel: &str) {
     let options = mariadb_or_mysql(
         "master_user='root', master_use_gtid=current_pos",
@@ -208,8 +211,8 @@ pub fn start_with(id: u32, arguments: &'static [&'static str]) -> Server {
     start_with_files(id, [&[SKIP_NAME_RESOLVE], arguments].concat(), Vec::new())
 }
 
-/// Like [`start_with`], but the server looks up the names of its clients. `--skip-name-resolve=0` is not enough: MySQL
-/// counts no errors of hosts once that option is given.
+/// Like [`start_with`], but the server looks up the names of its clients. `--skip-name-resolve=0`
+/// is not enough: MySQL counts no errors of hosts once that option is given.
 pub fn start_with_name_resolution(arguments: &'static [&'static str]) -> Server {
     start_with_files(1, arguments.to_vec(), Vec::new())
 }
@@ -219,7 +222,8 @@ pub fn start_without_tls() -> Server {
     start_with(1, mariadb_or_mysql(&["--skip-ssl"], &["--tls-version="]))
 }
 
-/// A server with only the superuser. It offers TLS, and accepts client certificates that are issued under `root`.
+/// A server with only the superuser. It offers TLS, and accepts client certificates that are issued
+/// under `root`.
 pub fn start_with_tls(identity: Identity, root: &str) -> Server {
     let files = vec![
         ("ssl-cert", identity.certificate),

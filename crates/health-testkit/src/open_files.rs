@@ -4,15 +4,18 @@ use std::sync::{Mutex, MutexGuard};
 
 use health_core::integration::lock;
 
-/// Keeps other tests that need many files waiting, so that the limit has to suffice for only one of them.
+/// Keeps other tests that need many files waiting, so that the limit has to suffice for only one of
+/// them.
 #[must_use = "hold the reservation until the files are closed"]
 pub struct Reservation {
     _guard: MutexGuard<'static, ()>,
 }
 
-/// Lets the calling test open `files` files or sockets. Count both ends of a connection within the process.
+/// Lets the calling test open `files` files or sockets. Count both ends of a connection within the
+/// process.
 ///
-/// Raises the soft limit to 10,240 or the hard limit, and never lowers it. Panics if that is not enough.
+/// Raises the soft limit to 10,240 or the hard limit, and never lowers it. Panics if that is not
+/// enough.
 pub fn reserve(files: usize) -> Reservation {
     /// What the tests that run at the same time may need.
     const OTHER_FILES: u64 = 256;

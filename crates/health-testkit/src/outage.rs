@@ -13,13 +13,16 @@ use crate::server::Server;
 
 /// The timeout of a run while the dependency hangs.
 const HANG_TIMEOUT: Duration = Duration::from_millis(500);
-/// The timeout of a run while the dependency is down. Only clients that wait for its return reach it.
+/// The timeout of a run while the dependency is down. Only clients that wait for its return reach
+/// it.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout of a run on a full pool. Three quarters of it must suffice for a login on a busy machine.
+/// The timeout of a run on a full pool. Three quarters of it must suffice for a login on a busy
+/// machine.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asserts that critical checks on pools that `fill_pools` has just filled are degraded while the server responds, also
-/// after `limit_connections` has made it refuse logins, and unhealthy while it hangs and after it was killed.
+/// Asserts that critical checks on pools that `fill_pools` has just filled are degraded while the
+/// server responds, also after `limit_connections` has made it refuse logins, and unhealthy while
+/// it hangs and after it was killed.
 pub async fn only_an_outage_fails_full_pools<T>(
     server: &mut Server,
     checks: impl IntoIterator<Item = Registration>,
@@ -39,8 +42,9 @@ pub async fn only_an_outage_fails_full_pools<T>(
     join_all(checks.into_iter().map(Monitored::stop)).await;
 }
 
-/// Asserts that critical checks on pools that `fill_pools` has just filled are only degraded after `change_password`,
-/// and that they quote the server's `refusal`. They recover on the old connections.
+/// Asserts that critical checks on pools that `fill_pools` has just filled are only degraded after
+/// `change_password`, and that they quote the server's `refusal`. They recover on the old
+/// connections.
 pub async fn full_pools_survive_a_changed_password<T>(
     checks: impl IntoIterator<Item = Registration>,
     fill_pools: impl Future<Output = T>,

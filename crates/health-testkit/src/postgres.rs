@@ -1,4 +1,5 @@
-//! Starts PostgreSQL servers and standbys of them: Debian's, unless `HEALTH_POSTGRES` is the path of another `postgres`.
+//! Starts PostgreSQL servers and standbys of them: Debian's, unless `HEALTH_POSTGRES` is the path
+//! of another `postgres`.
 //!
 //! PostgreSQL refuses to run as root. Root runs it as the `postgres` or `nobody` user.
 
@@ -15,8 +16,9 @@ use crate::harness::{START_LIMIT, run_command};
 use crate::server::{PASSWORD, Server};
 use crate::template::DataTemplate;
 
-/// The SCRAM verifier of [`PASSWORD`] (RFC 5803), with one iteration. With the default of 4,096, each login takes a debug
-/// build of sqlx about 0.2 s of CPU time, and on a busy machine many logins at once outlast the timeout of a check.
+/// The SCRAM verifier of [`PASSWORD`] (RFC 5803), with one iteration. With the default of 4,096,
+/// each login takes a debug build of sqlx about 0.2 s of CPU time, and on a busy machine many
+/// logins at once outlast the timeout of a check.
 const VERIFIER: &str = "SCRAM-SHA-256$1:aGVhbHRo$Nn/NcWE4DD6FioYvThQ/QbACtLCO2O3Ui1/O2Hrc1W4=:\
                         c21IL23UD7jBPHsXy4VLtQfZKbLkQvUCxouCuzBtm+s=";
 

@@ -241,8 +241,9 @@ pub fn free_port() -> u16 {
     }
 }
 
-/// Whether a server could bind `port`. The socket must not listen: a child that another thread starts meanwhile would
-/// inherit it for a moment, and accept a connection that is meant for the server.
+/// Whether a server could bind `port`. The socket must not listen: a child that another thread
+/// starts meanwhile would inherit it for a moment, and accept a connection that is meant for the
+/// server.
 fn can_bind(port: u16) -> bool {
     let socket = TcpSocket::new_v4().unwrap();
     // With this option on both sockets, such a child does not keep the server from binding either.

@@ -15,7 +15,8 @@ impl DataTemplate {
         Self(OnceLock::new())
     }
 
-    /// Creates `data` in `directory`: with `initialize` in the first call, and as a copy afterwards.
+    /// Creates `data` in `directory`: with `initialize` in the first call, and as a copy
+    /// afterwards.
     pub(crate) fn create(&self, directory: &Path, initialize: impl FnOnce()) {
         let mut tar = Command::new("tar");
         tar.current_dir(directory);

@@ -8,7 +8,8 @@ use crate::authority::Authority;
 use crate::harness::{Monitored, alone_under, block_on, result};
 use crate::server::Server;
 
-/// The paths of a root certificate, and of a certificate under it with its key. Dropping it removes the files.
+/// The paths of a root certificate, and of a certificate under it with its key. Dropping it removes
+/// the files.
 pub struct Files {
     pub root: String,
     pub certificate: String,
@@ -39,7 +40,8 @@ impl Files {
     }
 }
 
-/// Runs `body` in a separate process, whose system roots are exactly `pem`. `test` is the path of the calling test.
+/// Runs `body` in a separate process, whose system roots are exactly `pem`. `test` is the path of
+/// the calling test.
 pub fn alone_with_roots(test: &str, pem: &str, body: impl FnOnce()) {
     let file = NamedTempFile::new().unwrap();
     let variable = format!("SSL_CERT_FILE={}", file.path().display());
@@ -49,7 +51,8 @@ pub fn alone_with_roots(test: &str, pem: &str, body: impl FnOnce()) {
     });
 }
 
-/// Asserts that the checks accept a trusted server, and refuse a wrong authority and a wrong host name.
+/// Asserts that the checks accept a trusted server, and refuse a wrong authority and a wrong host
+/// name.
 ///
 /// `start` starts a server that refuses plain text, and `checks` returns the checks of `host:port`.
 pub fn verifies_the_server(

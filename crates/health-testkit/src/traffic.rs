@@ -1,7 +1,9 @@
-//! Sends requests through a real pool, and asserts that readiness agrees with what the requests experience.
+//! Sends requests through a real pool, and asserts that readiness agrees with what the requests
+//! experience.
 //!
-//! Times are in the seconds of a check with default options. Outside of `cargo xtask soak`, such a second lasts 400 ms.
-//! A login does not scale, and must fit into the check's timeout on a busy machine.
+//! Times are in the seconds of a check with default options. Outside of `cargo xtask soak`, such a
+//! second lasts 400 ms. A login does not scale, and must fit into the check's timeout on a busy
+//! machine.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -19,7 +21,8 @@ use crate::harness::block_on;
 use crate::proxy::Proxy;
 use crate::server::Server;
 
-/// The size of each pool. A request holds its connection for a second, so this is also the capacity per second.
+/// The size of each pool. A request holds its connection for a second, so this is also the capacity
+/// per second.
 pub const POOL_SIZE: u32 = 10;
 /// The node must be unready once no request has succeeded for this many seconds.
 const UNREADY_WITHIN: u32 = 100;
@@ -40,11 +43,12 @@ pub trait PoolUnderTest: Clone + 'static {
 
     async fn start_server() -> Server;
 
-    /// Makes the server refuse every login for its limit of connections, and end the pool's connections. Awaiting the
-    /// returned future undoes that.
+    /// Makes the server refuse every login for its limit of connections, and end the pool's
+    /// connections. Awaiting the returned future undoes that.
     async fn refuse_logins(port: u16) -> impl Future<Output = ()>;
 
-    /// Creates a pool of [`POOL_SIZE`] connections. Its other options are the defaults, with times in [`seconds`].
+    /// Creates a pool of [`POOL_SIZE`] connections. Its other options are the defaults, with times
+    /// in [`seconds`].
     fn new(port: u16) -> Self;
 
     fn check(&self, progress_timeout: Duration) -> Registration;
@@ -88,7 +92,8 @@ const SCENARIOS: [Scenario; 7] = [
     Scenario::Fault(Fault::StoppedServer(NORMAL_LOAD)),
 ];
 
-/// These run only with real timings. Under their load, a login on a busy machine outlasts the scaled timeout of a check.
+/// These run only with real timings. Under their load, a login on a busy machine outlasts the
+/// scaled timeout of a check.
 const SOAK_SCENARIOS: [Scenario; 2] = [
     Scenario::Load(5.0),
     Scenario::Fault(Fault::StoppedServer(5.0)),
@@ -108,9 +113,11 @@ fn seconds_since(start: Instant) -> u32 {
     u32::try_from(start.elapsed().as_millis() / seconds(1).as_millis()).unwrap()
 }
 
-/// Runs all scenarios at once, each with a separate server and runtime, and prints what happened in each.
+/// Runs all scenarios at once, each with a separate server and runtime, and prints what happened in
+/// each.
 ///
-/// `cargo xtask soak` selects tests by name, so the name of the calling test must contain `agrees_with_requests`.
+/// `cargo xtask soak` selects tests by name, so the name of the calling test must contain
+/// `agrees_with_requests`.
 pub fn run<P: PoolUnderTest>() {
     let mut scenarios = SCENARIOS.to_vec();
     if is_soak() {
@@ -136,7 +143,8 @@ pub fn run<P: PoolUnderTest>() {
                         Scenario::Fault(fault) => fail_and_recover::<P>(&mut server, fault).await,
                     }
                 };
-                // The requests are dropped within the runtime, which sqlx needs for returning a connection.
+                // The requests are dropped within the runtime, which sqlx needs for returning a
+                // connection.
                 let summary = block_on(async { LocalSet::new().run_until(run).await });
 
                 // The test runner would hide the output of `eprintln!`.
@@ -148,7 +156,8 @@ pub fn run<P: PoolUnderTest>() {
     });
 }
 
-/// A node stays ready under `load`, and a second node becomes ready although it starts under that load.
+/// A node stays ready under `load`, and a second node becomes ready although it starts under that
+/// load.
 async fn survive<P: PoolUnderTest>(server: &Server, load: f64) -> String {
     let service = Service::new(P::new(server.port), Some(30));
     let first = Node::start(&service.pool);
@@ -356,7 +365,8 @@ impl<P: PoolUnderTest> Service<P> {
         });
     }
 
-    /// Asserts that the node is unready whenever no request has succeeded for long, and ready if the pool has healed.
+    /// Asserts that the node is unready whenever no request has succeeded for long, and ready if
+    /// the pool has healed.
     async fn watch_outage(&self, node: &Node) -> Outage {
         let start = Instant::now();
         let mut unready_after = None;

@@ -1,4 +1,5 @@
-//! Counts the instructions of a request with callgrind. Other work on the machine does not change them.
+//! Counts the instructions of a request with callgrind. Other work on the machine does not change
+//! them.
 
 use std::path::Path;
 use std::process::Command;

@@ -144,7 +144,8 @@ impl Cluster {
     }
 }
 
-/// A part of `/health/cluster`. The list of members is left out, because it is expensive to parse in a large cluster.
+/// A part of `/health/cluster`. The list of members is left out, because it is expensive to parse
+/// in a large cluster.
 #[derive(Deserialize)]
 struct State {
     id: String,

@@ -1,4 +1,5 @@
-//! Reads the CPU time and the memory of processes, for the `health-bench` program and those in `src/bin`.
+//! Reads the CPU time and the memory of processes, for the `health-bench` program and those in
+//! `src/bin`.
 #![allow(clippy::missing_errors_doc, reason = "the crate is not published")]
 
 use std::fs;

@@ -73,8 +73,9 @@ impl Drop for Server {
     }
 }
 
-/// A free address for a server that cannot use port 0. It is below the ports that the kernel assigns, so that no
-/// connection takes it first, and random, so that several benchmarks can run at the same time.
+/// A free address for a server that cannot use port 0. It is below the ports that the kernel
+/// assigns, so that no connection takes it first, and random, so that several benchmarks can run at
+/// the same time.
 pub(crate) fn free_address() -> Result<SocketAddr> {
     let random = |_| SocketAddr::from((Ipv4Addr::LOCALHOST, fastrand::u16(10_000..32_768)));
     let mut addresses = (0..100).map(random);

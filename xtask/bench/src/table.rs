@@ -38,7 +38,8 @@ impl Table {
         println!("| {title} | {value:.2} {unit} | {budget} | {details} |");
     }
 
-    /// Runs a measurement. An error or a panic is reported, and does not stop the other measurements.
+    /// Runs a measurement. An error or a panic is reported, and does not stop the other
+    /// measurements.
     pub(crate) fn attempt(&self, name: &str, run: impl FnOnce() -> Result<()>) {
         let result = catch_unwind(AssertUnwindSafe(run));
         if let Err(error) = result.unwrap_or_else(|_| Err(anyhow!("it panicked"))) {

@@ -118,7 +118,8 @@ async fn nats_fails_only_if_the_server_requires_tls() {
     assert_run_unhealthy(check(&encrypted), FEATURES).await;
 }
 
-/// Greets like a NATS server without TLS. Returns its URL, with a password, and the first line of each client.
+/// Greets like a NATS server without TLS. Returns its URL, with a password, and the first line of
+/// each client.
 fn recording_nats_server() -> (String, mpsc::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("nats://app:hunter2@{}", listener.local_addr().unwrap());

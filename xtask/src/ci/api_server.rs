@@ -13,7 +13,8 @@ const PACKAGE: &str = "kubernetes-server=1.34";
 pub(super) const SKIP: &str = "--skip=kube_apiserver::";
 pub(super) const NOT_RUN: &str = "not run: the tests `kube_apiserver::*` of health-kubernetes; put kube-apiserver or micromamba on PATH";
 
-/// Puts the server on the `PATH` of `sh`. If it is missing and `micromamba` exists, installs it from conda-forge.
+/// Puts the server on the `PATH` of `sh`. If it is missing and `micromamba` exists, installs it
+/// from conda-forge.
 pub(super) fn ensure(sh: &Shell) -> Result<()> {
     let home = workspace::target(sh)?.join("tools/kube-apiserver");
     let path = join_paths(split_paths(&sh.var("PATH")?).chain([home.join("bin")]))?;

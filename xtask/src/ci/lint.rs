@@ -22,7 +22,8 @@ pub(super) fn clippy(sh: &Shell) -> Result<()> {
 }
 
 /// Checks the basic crates without features; `clippy` has all features.
-/// `cargo xtask release-check features` checks each feature alone, which takes as long as the tests.
+/// `cargo xtask release-check features` checks each feature alone, which takes as long as the
+/// tests.
 pub(super) fn features(sh: &Shell) -> Result<()> {
     let crates = ["checks", "cluster", "http", "lag", "shutdown"];
     let packages = crates.map(|name| format!("--package=health-{name}"));
@@ -38,7 +39,8 @@ pub(super) fn features(sh: &Shell) -> Result<()> {
 
 pub(super) fn docs(sh: &Shell) -> Result<()> {
     let doc = cmd!(sh, "cargo doc --workspace --no-deps --all-features")
-        // With the examples, dependencies have the same features as for `clippy`, and are not checked again.
+        // With the examples, dependencies have the same features as for `clippy`, and are not
+        // checked again.
         .args(["--lib", "--examples"]);
     Ok(doc.env("RUSTDOCFLAGS", "-Dwarnings").run()?)
 }

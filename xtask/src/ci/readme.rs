@@ -1,5 +1,5 @@
-//! Builds each program of the README and the guides as a new project, with the dependencies above it. Then runs it,
-//! and waits until it is healthy.
+//! Builds each program of the README and the guides as a new project, with the dependencies above
+//! it. Then runs it, and waits until it is healthy.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -12,8 +12,9 @@ use crate::example::{Example, await_ok};
 use crate::guides::{Binary, Projects, blocks};
 
 const README: &str = "README.md";
-/// The documents whose programs are built together. They share the features of their dependencies, which saves a
-/// build of those for each program. The README is alone, so that a feature that it lacks is noticed.
+/// The documents whose programs are built together. They share the features of their dependencies,
+/// which saves a build of those for each program. The README is alone, so that a feature that it
+/// lacks is noticed.
 const GROUPS: &[&[&str]] = &[
     &[README],
     // These have the dependencies of the README, which are built by then.

@@ -1,7 +1,7 @@
 //! Checks that adding our crates to a service leaves the service's own dependencies as they were.
 //!
-//! Cargo unifies features. So only a feature that is named after it may enable a rustls crypto provider, a client's
-//! TLS or a bundled library.
+//! Cargo unifies features. So only a feature that is named after it may enable a rustls crypto
+//! provider, a client's TLS or a bundled library.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -13,15 +13,16 @@ use crate::workspace::{self, Package};
 
 /// A service with tests of its own clients and of ours.
 const SERVICE: &str = "xtask/service";
-/// Our features that are named after what they enable contain one of these words, as do those of other crates.
+/// Our features that are named after what they enable contain one of these words, as do those of
+/// other crates.
 const WORDS: [&str; 8] = [
     "aws", "bundled", "native", "openssl", "ring", "rustls", "tls", "vendored",
 ];
 /// rcgen uses the `ring` crate directly, which does not concern rustls.
 const HARMLESS: [&str; 1] = ["rcgen/ring"];
 
-/// Each row has the dependencies of a service, the features of ours that it enables beyond all the ordinary ones, and
-/// the crates whose features may change with that.
+/// Each row has the dependencies of a service, the features of ours that it enables beyond all the
+/// ordinary ones, and the crates whose features may change with that.
 const SERVICES: &[(&str, &[&str], &[&str])] = &[
     ("", &[], &[]),
     (
@@ -86,7 +87,8 @@ pub(super) fn run(sh: &Shell) -> Result<()> {
     .run()?)
 }
 
-/// All published libraries with their ordinary features, and those whose `crate/feature` ends with one of `named`.
+/// All published libraries with their ordinary features, and those whose `crate/feature` ends with
+/// one of `named`.
 fn our_dependencies(sh: &Shell, packages: &[Package], named: &[&str]) -> Result<String> {
     let mut lines = String::new();
     for package in packages.iter().filter(|package| package.is_published) {

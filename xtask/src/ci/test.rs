@@ -17,13 +17,14 @@ pub(super) fn build(sh: &Shell) -> Result<()> {
         tool.ensure(sh)?;
     }
     api_server::ensure(sh)?;
-    // The tests of the examples run these programs. `--all-targets` would build only their test harnesses.
+    // The tests of the examples run these programs. `--all-targets` would build only their test
+    // harnesses.
     cmd!(sh, "cargo build --workspace --examples --all-features").run()?;
     Ok(cmd!(sh, "cargo {TEST...} --no-run --quiet").run()?)
 }
 
-/// Needs [`build`]. It runs Cargo only once, because a second command would wait for the background steps, which lock
-/// the target folder.
+/// Needs [`build`]. It runs Cargo only once, because a second command would wait for the background
+/// steps, which lock the target folder.
 pub(super) fn test(sh: &Shell) -> Result<()> {
     // Most tests wait for servers and timers.
     let threads = 2 * available_parallelism().map_or(1, NonZero::get);

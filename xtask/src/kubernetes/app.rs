@@ -18,14 +18,16 @@ pub(super) fn eventually<T>(attempt: impl FnMut() -> Result<T>) -> Result<T> {
     retry(Duration::from_mins(3), attempt)
 }
 
-/// The `node` Deployment and Service, in a new namespace. Dropping it saves the logs and deletes the pods.
+/// The `node` Deployment and Service, in a new namespace. Dropping it saves the logs and deletes
+/// the pods.
 pub(super) struct App<'a> {
     sh: &'a Shell,
     namespace: String,
 }
 
 impl<'a> App<'a> {
-    /// Applies `manifest` with the test image and these replacements, and waits until it serves requests.
+    /// Applies `manifest` with the test image and these replacements, and waits until it serves
+    /// requests.
     pub(super) fn deploy(sh: &'a Shell, manifest: &str, edits: &[(&str, &str)]) -> Result<Self> {
         static NEXT: AtomicU32 = AtomicU32::new(1);
         let mut text = sh.read_file(format!("docs/operations/{manifest}"))?;

@@ -32,7 +32,8 @@ fn check<'a>(logs: &[(&'a str, String)]) -> Result<(u64, &'a str)> {
     Ok(work.last().context("no leader has worked")?.1)
 }
 
-/// The time and the epoch in a line of containerd's log. Without the `Z`, times of any precision sort as text.
+/// The time and the epoch in a line of containerd's log. Without the `Z`, times of any precision
+/// sort as text.
 fn parse(line: &str) -> Option<(&str, u64)> {
     let (time, rest) = line.split_once(" stdout F epoch ")?;
     Some((

@@ -12,7 +12,8 @@ use crate::http::{Client, Requests};
 /// Stands in for the application's routes: it responds with 200 for as long as the server runs.
 pub(super) const PATH: &str = "/live";
 
-/// Runs `action` under load. Four clients keep their connections alive, and four connect for each request.
+/// Runs `action` under load. Four clients keep their connections alive, and four connect for each
+/// request.
 pub(super) fn during(service: SocketAddr, action: impl FnOnce() -> Result<()>) -> Result<Requests> {
     let (results, received) = mpsc::channel();
     thread::scope(move |scope| {

@@ -1,4 +1,5 @@
-//! The scenarios. Each changes only the image, the arguments or the environment of a shipped manifest.
+//! The scenarios. Each changes only the image, the arguments or the environment of a shipped
+//! manifest.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -86,7 +87,8 @@ fn wrong_password(sh: &Shell) -> Result<()> {
     Ok(())
 }
 
-/// The Service keeps its endpoints. In the control, a critical check without a budget, it loses them.
+/// The Service keeps its endpoints. In the control, a critical check without a budget, it loses
+/// them.
 fn database_outage(sh: &Shell) -> Result<()> {
     let measure = |manifest, edits: &[(&str, &str)], expected: fn(&[usize]) -> bool| {
         let database = Postgres::new(sh)?;
@@ -104,7 +106,8 @@ fn database_outage(sh: &Shell) -> Result<()> {
         })
     };
 
-    // The first pod that notices is within the budget, and may be unready until the second one does.
+    // The first pod that notices is within the budget, and may be unready until the second one
+    // does.
     let are_kept = |counts: &[usize]| counts.iter().all(|&n| n >= 2) && counts.ends_with(&[3]);
     for store in STORES {
         measure(CLUSTER, store, are_kept)?.expect_no_loss()?;
@@ -117,7 +120,8 @@ fn database_outage(sh: &Shell) -> Result<()> {
     .expect_loss()
 }
 
-/// The successive endpoints of the Service in the next 45 s, which outlast the thresholds of checks and probes.
+/// The successive endpoints of the Service in the next 45 s, which outlast the thresholds of checks
+/// and probes.
 fn watch_endpoints(app: &App<'_>) -> Result<Vec<Vec<String>>> {
     let (start, mut seen) = (clock::now(), Vec::new());
     while start.elapsed() < Duration::from_secs(45) {
@@ -200,13 +204,15 @@ fn leader(sh: &Shell) -> Result<()> {
     Ok(())
 }
 
-/// With the shipped configuration and permissions, Prometheus scrapes the pods of another namespace.
+/// With the shipped configuration and permissions, Prometheus scrapes the pods of another
+/// namespace.
 fn prometheus(sh: &Shell) -> Result<()> {
     let app = App::deploy(sh, NODE, &[])?;
 
     let program = cmd!(sh, "which prometheus").read()?;
     let config = "docs/operations/prometheus.kubernetes.yml";
-    // conda-forge's Prometheus is older than `keep_firing_for`. CI tests the complete rules with Debian's.
+    // conda-forge's Prometheus is older than `keep_firing_for`. CI tests the complete rules with
+    // Debian's.
     let directory = sh.create_temp_dir()?;
     let rules = directory.path().join("alerts.yml");
     let older = cmd!(sh, "grep -v keep_firing_for: docs/operations/alerts.yml").read()?;

@@ -1,4 +1,5 @@
-//! Finds the cluster's programs. Missing ones are unpacked into the target folder, so that no service is installed.
+//! Finds the cluster's programs. Missing ones are unpacked into the target folder, so that no
+//! service is installed.
 
 use std::path::{Path, PathBuf};
 

@@ -40,7 +40,8 @@ pub(super) fn run(sh: &Shell) -> Result<()> {
     let clients = (0..CLIENTS).map(|_| connect(address));
     let clients = clients.collect::<Result<Vec<_>>>()?;
     thread::scope(|scope| {
-        // It outlasts the drain delay of 5 s, plus Rocket's default `grace` and `mercy` of 2 s and 3 s.
+        // It outlasts the drain delay of 5 s, plus Rocket's default `grace` and `mercy` of 2 s and
+        // 3 s.
         let mut client = Client::new(address).read_timeout(TIMEOUT);
         let slow = move || vec![client.get("/slow").context("GET /slow")];
         let mut threads = vec![scope.spawn(slow)];
@@ -67,7 +68,8 @@ fn connect(address: SocketAddr) -> Result<Client> {
     Ok(client)
 }
 
-/// Sends requests until the connection ends. A load balancer would send the next connection to another node.
+/// Sends requests until the connection ends. A load balancer would send the next connection to
+/// another node.
 fn request_until_closed(mut client: Client) -> Vec<Result<()>> {
     let mut results = Vec::new();
     while client.is_connected() {
@@ -77,7 +79,8 @@ fn request_until_closed(mut client: Client) -> Vec<Result<()>> {
     results
 }
 
-/// Sends SIGTERM and follows the shutdown. After a failure, dropping `program` kills it, which ends the clients.
+/// Sends SIGTERM and follows the shutdown. After a failure, dropping `program` kills it, which ends
+/// the clients.
 fn stop(sh: &Shell, mut program: Example, service: &str, probes: &str) -> Result<()> {
     program.terminate(sh)?;
     retry(TIMEOUT, || expect_unready(probes))?;

@@ -11,7 +11,8 @@ pub(super) struct Toolchain {
 }
 
 impl Toolchain {
-    /// Returns Rust `version`, such as `1.88`, with the standard libraries of the host and of `targets`.
+    /// Returns Rust `version`, such as `1.88`, with the standard libraries of the host and of
+    /// `targets`.
     pub(super) fn ensure(sh: &Shell, home: &Path, version: &str, targets: &[&str]) -> Result<Self> {
         let host = cmd!(sh, "rustc --print host-tuple").read()?;
         let targets = [&[host.as_str()], targets].concat();

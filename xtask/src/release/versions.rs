@@ -14,8 +14,8 @@ use super::requirements::{self, Locked};
 use super::toolchain::Toolchain;
 use crate::workspace::Package;
 
-/// The crates of most services. They have a separate project, because the clients of servers require
-/// later versions of tokio and serde.
+/// The crates of most services. They have a separate project, because the clients of servers
+/// require later versions of tokio and serde.
 const BASIC_CRATES: [&str; 5] = [
     "health-checks",
     "health-core",
@@ -54,7 +54,8 @@ pub(super) fn check_oldest(sh: &Shell, home: &Path, crates: &[Package]) -> Resul
         // Only direct dependencies stay old. Many indirect ones do not build at their minimum.
         let mut pins = requirements::find_locked(&dependencies, &sh.read_file("Cargo.lock")?);
         if project.name == "basic" {
-            // The resolver may raise a version to keep an indirect dependency low. Here none may rise.
+            // The resolver may raise a version to keep an indirect dependency low. Here none may
+            // rise.
             pins = requirements::lower(&dependencies, &pins);
         }
         sh.write_file("Cargo.toml", project.manifest(crates, &pins)?)?;

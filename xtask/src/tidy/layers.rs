@@ -19,7 +19,8 @@ const SYSTEM_TESTS: &str = "health-system-tests";
 /// What several crates of servers are built on.
 const SERVERS: &str = "health-sqlx";
 
-/// The layer of a crate in `crates/`: the core, the jobs, one crate for each server, and then the command.
+/// The layer of a crate in `crates/`: the core, the jobs, one crate for each server, and then the
+/// command.
 fn layer(name: &str) -> usize {
     match name {
         "health-core" => 0,

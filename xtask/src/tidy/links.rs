@@ -1,5 +1,5 @@
-//! Rule: a relative link in a Markdown file leads to a file or folder of this repository, and its anchor to a heading.
-//! External links are not checked.
+//! Rule: a relative link in a Markdown file leads to a file or folder of this repository, and its
+//! anchor to a heading. External links are not checked.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -43,7 +43,8 @@ fn has_target(files: &Files, from: &str, link: &str) -> bool {
     })
 }
 
-/// Resolves a relative `link` in the `from` file to a path from the root; `None` if it is outside the root.
+/// Resolves a relative `link` in the `from` file to a path from the root; `None` if it is outside
+/// the root.
 fn resolve(from: &str, link: &str) -> Option<String> {
     let mut parts: Vec<&str> = from.split('/').collect();
     parts.pop();

@@ -1,6 +1,7 @@
 //! Finds links and headings in Markdown. Fenced blocks are skipped.
 
-/// The targets of links and images, with their line numbers: inline, by reference, and of HTML's `src` and `href`.
+/// The targets of links and images, with their line numbers: inline, by reference, and of HTML's
+/// `src` and `href`.
 pub(super) fn links(text: &str) -> Vec<(usize, &str)> {
     let mut found = Vec::new();
     for (number, line) in prose(text) {

@@ -26,10 +26,11 @@ const READS: u32 = 10;
 const MIN_PAUSE: Duration = Duration::from_millis(1);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
-/// A key-value store that [`KeyValueCheck`] can test. Implement it for a client that no server crate covers.
+/// A key-value store that [`KeyValueCheck`] can test. Implement it for a client that no server
+/// crate covers.
 ///
-/// Every method may be dropped at any await. Its operation may then take effect or not. Methods may hang
-/// or panic, which the check reports.
+/// Every method may be dropped at any await. Its operation may then take effect or not. Methods may
+/// hang or panic, which the check reports.
 #[async_trait]
 pub trait KeyValue: Send + Sync + 'static {
     /// Sets `key` to `value`, whether or not the key exists.
@@ -53,9 +54,9 @@ pub trait KeyValue: Send + Sync + 'static {
     /// Returns the client's error, which the check's message quotes.
     async fn delete(&self, key: &str) -> Result<(), BoxError>;
 
-    /// Returns whether the client's pool has no free connection, and operations on its connections still succeed.
-    /// Override it for a pooled client, so that load only degrades the check. A pool whose connections have leaked or
-    /// hang is full too, but not busy.
+    /// Returns whether the client's pool has no free connection, and operations on its connections
+    /// still succeed. Override it for a pooled client, so that load only degrades the check. A pool
+    /// whose connections have leaked or hang is full too, but not busy.
     ///
     /// The check calls it after an operation has failed or timed out. The default returns `false`.
     async fn is_busy(&self) -> bool {
@@ -84,8 +85,8 @@ impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
 
 /// Checks that a key-value store returns what was written to it.
 ///
-/// Each run puts a unique value under a new key, waits until the store returns it, and deletes the key. Use it where a
-/// ping would miss a store that has stopped accepting writes.
+/// Each run puts a unique value under a new key, waits until the store returns it, and deletes the
+/// key. Use it where a ping would miss a store that has stopped accepting writes.
 ///
 /// | event | status |
 /// |---|---|
@@ -101,14 +102,16 @@ impl<K: KeyValue + ?Sized> KeyValue for Arc<K> {
 ///
 /// # Remaining keys
 ///
-/// Each run deletes its key. If a run is dropped, the next run deletes the key before it puts another, so there is at
-/// most one such key for each registered check. If the process exits during a run, its key remains, unless the store
-/// lets keys expire. Such a key has a name like `health-probe/1760000000/0123456789abcdef`, with the Unix time of the
-/// run in seconds. It may be deleted when it is older than the timeout of the check.
+/// Each run deletes its key. If a run is dropped, the next run deletes the key before it puts
+/// another, so there is at most one such key for each registered check. If the process exits during
+/// a run, its key remains, unless the store lets keys expire. Such a key has a name like
+/// `health-probe/1760000000/0123456789abcdef`, with the Unix time of the run in seconds. It may be
+/// deleted when it is older than the timeout of the check.
 ///
-/// The check is registered as `key-value`, and runs every 90 s with a timeout of 20 s. Its details are `result` (`ok`,
-/// `corrupt`, `timeout`, `failed`, `busy`), `looks` (how often the value was read), and those of the [module](super).
-/// `latency_ms` is the time from the put until the value was returned.
+/// The check is registered as `key-value`, and runs every 90 s with a timeout of 20 s. Its details
+/// are `result` (`ok`, `corrupt`, `timeout`, `failed`, `busy`), `looks` (how often the value was
+/// read), and those of the [module](super). `latency_ms` is the time from the put until the value
+/// was returned.
 ///
 /// # Examples
 ///
@@ -144,8 +147,8 @@ impl KeyValueCheck {
         }
     }
 
-    /// Sets the prefix of the keys. The default is `health-probe`. Change it if the service may only write keys with a
-    /// certain prefix.
+    /// Sets the prefix of the keys. The default is `health-probe`. Change it if the service may
+    /// only write keys with a certain prefix.
     ///
     /// Registration fails unless it has 1 to 128 visible ASCII characters.
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
@@ -153,15 +156,16 @@ impl KeyValueCheck {
         self
     }
 
-    /// Sets how long the store may take to return a value after it was put. The default is 100 ms. Raise it for an
-    /// eventually consistent store. With zero, the first read must return the value.
+    /// Sets how long the store may take to return a value after it was put. The default is 100 ms.
+    /// Raise it for an eventually consistent store. With zero, the first read must return the
+    /// value.
     pub fn propagation(mut self, wait: Duration) -> Self {
         self.propagation = wait;
         self
     }
 
-    /// Sets the round-trip times from which the check is degraded and unhealthy. The defaults are 1 s and never
-    /// (`Duration::MAX`).
+    /// Sets the round-trip times from which the check is degraded and unhealthy. The defaults are
+    /// 1 s and never (`Duration::MAX`).
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy`.
     pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Self {

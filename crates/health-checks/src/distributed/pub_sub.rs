@@ -25,10 +25,11 @@ const CLOSE_TIME_DIVISOR: u32 = 4;
 /// After this many other messages the task yields.
 const YIELD_AFTER: u64 = 32;
 
-/// A message broker that [`PubSubCheck`] can test. Implement it for a client that no server crate covers.
+/// A message broker that [`PubSubCheck`] can test. Implement it for a client that no server crate
+/// covers.
 ///
-/// Every method may be dropped at any await, and must then not leak resources. Methods may hang or panic,
-/// which the check reports.
+/// Every method may be dropped at any await, and must then not leak resources. Methods may hang or
+/// panic, which the check reports.
 #[async_trait]
 pub trait PubSub: Send + Sync + 'static {
     /// Subscribes to `topic`. All messages that are published after this has returned must arrive.
@@ -50,16 +51,16 @@ pub trait PubSub: Send + Sync + 'static {
 /// The incoming messages of one subscription, which [`PubSub::subscribe`] returns.
 #[async_trait]
 pub trait Messages: Send {
-    /// Waits for the next message, or returns `Ok(None)` if the subscription has ended. It must be cancel safe:
-    /// dropping the future must not lose a message.
+    /// Waits for the next message, or returns `Ok(None)` if the subscription has ended. It must be
+    /// cancel safe: dropping the future must not lose a message.
     ///
     /// # Errors
     ///
     /// Returns the client's error, which the check's message quotes.
     async fn next(&mut self) -> Result<Option<Vec<u8>>, BoxError>;
 
-    /// Ends the subscription, and waits until the server has removed it. The default only drops the subscription, which
-    /// must end it too, as far as possible.
+    /// Ends the subscription, and waits until the server has removed it. The default only drops the
+    /// subscription, which must end it too, as far as possible.
     ///
     /// # Errors
     ///
@@ -82,8 +83,8 @@ impl<P: PubSub + ?Sized> PubSub for Arc<P> {
 
 /// Checks that a message broker delivers messages.
 ///
-/// Each run subscribes to a topic, publishes a unique message on it, and waits until the message arrives. Use it where
-/// a ping would miss a broker that loses messages.
+/// Each run subscribes to a topic, publishes a unique message on it, and waits until the message
+/// arrives. Use it where a ping would miss a broker that loses messages.
 ///
 /// | event | status |
 /// |---|---|
@@ -93,13 +94,14 @@ impl<P: PubSub + ?Sized> PubSub for Arc<P> {
 /// | the message does not arrive within 10 s | unhealthy, cause `timeout` |
 /// | an error, or the subscription ends | unhealthy |
 ///
-/// Other messages on the topic, such as those of other replicas, are ignored and counted. Use a topic that nothing else
-/// uses. A duplicate is noticed if it has arrived by the time the first copy is read. The subscription ends with the
-/// run, even if the run is dropped.
+/// Other messages on the topic, such as those of other replicas, are ignored and counted. Use a
+/// topic that nothing else uses. A duplicate is noticed if it has arrived by the time the first
+/// copy is read. The subscription ends with the run, even if the run is dropped.
 ///
-/// The check is registered as `pub-sub`, and runs every 60 s with a timeout of 15 s. Its details are `result` (`ok`,
-/// `duplicate`, `corrupt`, `timeout`, `failed`), `foreign_messages` (the other messages), and those of the
-/// [module](super). `latency_ms` is the time from publishing to arrival.
+/// The check is registered as `pub-sub`, and runs every 60 s with a timeout of 15 s. Its details
+/// are `result` (`ok`, `duplicate`, `corrupt`, `timeout`, `failed`), `foreign_messages` (the other
+/// messages), and those of the [module](super). `latency_ms` is the time from publishing to
+/// arrival.
 ///
 /// # Examples
 ///
@@ -130,7 +132,8 @@ impl PubSubCheck {
         }
     }
 
-    /// Sets the topic. The default is `health-probe`. Change it if the service may only use certain topics.
+    /// Sets the topic. The default is `health-probe`. Change it if the service may only use certain
+    /// topics.
     ///
     /// Registration fails unless it has 1 to 256 bytes.
     pub fn topic(mut self, topic: impl Into<String>) -> Self {
@@ -138,8 +141,8 @@ impl PubSubCheck {
         self
     }
 
-    /// Sets how long the round trip may take, including the subscription, before the check fails. The default is 10 s.
-    /// The check never waits for more than three quarters of its timeout.
+    /// Sets how long the round trip may take, including the subscription, before the check fails.
+    /// The default is 10 s. The check never waits for more than three quarters of its timeout.
     ///
     /// Registration fails if `wait` is zero.
     pub fn max_wait(mut self, wait: Duration) -> Self {
@@ -147,8 +150,8 @@ impl PubSubCheck {
         self
     }
 
-    /// Sets the round-trip times from which the check is degraded and unhealthy. The defaults are 1 s and never
-    /// (`Duration::MAX`).
+    /// Sets the round-trip times from which the check is degraded and unhealthy. The defaults are
+    /// 1 s and never (`Duration::MAX`).
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy`.
     pub fn limits(mut self, degraded: Duration, unhealthy: Duration) -> Self {

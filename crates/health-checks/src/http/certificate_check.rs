@@ -24,8 +24,8 @@ use crate::tls::{self, Tls};
 use crate::validation::require;
 
 const NAME: &str = "certificate";
-/// Days. Certificates for 90 days are usually renewed 30 days before they expire, so with 21 days left
-/// the renewal has failed for more than a week.
+/// Days. Certificates for 90 days are usually renewed 30 days before they expire, so with 21 days
+/// left the renewal has failed for more than a week.
 const LIMITS: StatusLimits = StatusLimits::falling(21.0, 3.0);
 /// Ten years.
 const MAX_DAYS: f64 = 3650.0;
@@ -34,8 +34,9 @@ const MAX_DAYS: f64 = 3650.0;
 ///
 /// Use it to notice a failed renewal before clients do.
 ///
-/// The check is degraded below 21 days and unhealthy below 3. It is also unhealthy if the certificate is not valid for
-/// the name or the time. With [`Tls::not_verified`] it is at best degraded. Revocation is not checked.
+/// The check is degraded below 21 days and unhealthy below 3. It is also unhealthy if the
+/// certificate is not valid for the name or the time. With [`Tls::not_verified`] it is at best
+/// degraded. Revocation is not checked.
 ///
 /// The whole chain counts: the server's certificate, the intermediate ones that it needs, and the
 /// trusted root. With [`Tls::with_config`] and [`Tls::not_verified`], the roots are not known; then
@@ -43,9 +44,10 @@ const MAX_DAYS: f64 = 3650.0;
 ///
 /// `STARTTLS` is not supported.
 ///
-/// The check is registered as `certificate`, and runs every hour with a timeout of 10 s. Its details are `days_left`
-/// (negative if expired), `not_after`, `remote_address`, `tls` (`verified`, `not verified`, `as configured`),
-/// `latency_ms`, and `expires_first`: the subject of the certificate to which `days_left` and `not_after` belong.
+/// The check is registered as `certificate`, and runs every hour with a timeout of 10 s. Its
+/// details are `days_left` (negative if expired), `not_after`, `remote_address`, `tls` (`verified`,
+/// `not verified`, `as configured`), `latency_ms`, and `expires_first`: the subject of the
+/// certificate to which `days_left` and `not_after` belong.
 ///
 /// # Examples
 ///
@@ -57,7 +59,8 @@ const MAX_DAYS: f64 = 3650.0;
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct CertificateCheck {
-    // Of an invalid endpoint or name only the problem is kept, because it may be a URL with a password.
+    // Of an invalid endpoint or name only the problem is kept, because it may be a URL with a
+    // password.
     endpoint: Result<Endpoint, String>,
     server_name: Option<Result<String, String>>,
     tls: Tls,
@@ -79,8 +82,8 @@ impl CertificateCheck {
         }
     }
 
-    /// Sets the name whose certificate is requested and verified. The default is the endpoint's host. Set it to check
-    /// one server behind a load balancer by its IP address.
+    /// Sets the name whose certificate is requested and verified. The default is the endpoint's
+    /// host. Set it to check one server behind a load balancer by its IP address.
     ///
     /// Registration fails unless `name` is a host name.
     pub fn server_name(mut self, name: &str) -> Self {
@@ -89,15 +92,15 @@ impl CertificateCheck {
         self
     }
 
-    /// Sets the TLS settings, for a server with a private authority or one that requires a client certificate. By
-    /// default the check trusts the system's root certificates.
+    /// Sets the TLS settings, for a server with a private authority or one that requires a client
+    /// certificate. By default the check trusts the system's root certificates.
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = tls;
         self
     }
 
-    /// Sets the remaining days below which the check is degraded and unhealthy. The defaults are 21 and 3. Lower them
-    /// for certificates that are valid for only a few days.
+    /// Sets the remaining days below which the check is degraded and unhealthy. The defaults are 21
+    /// and 3. Lower them for certificates that are valid for only a few days.
     ///
     /// Registration fails unless 0 ≤ `unhealthy` ≤ `degraded` ≤ 3650.
     pub fn lower_limits(mut self, degraded: f64, unhealthy: f64) -> Self {
@@ -138,8 +141,8 @@ impl CertificateCheck {
         Ok((presented.to_vec(), remote))
     }
 
-    /// The outcome of a failed handshake. rustls does not say which certificate has invalid dates, so
-    /// the chain is then read again without verification.
+    /// The outcome of a failed handshake. rustls does not say which certificate has invalid dates,
+    /// so the chain is then read again without verification.
     async fn failure(&self, error: &io::Error, deadline: Instant) -> Outcome {
         if is_about_dates(error)
             && let Ok((presented, _)) = self.handshake(&self.tls.unverified(), deadline).await

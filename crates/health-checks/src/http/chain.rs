@@ -49,7 +49,8 @@ pub(super) fn first_to_expire(
     Some(best.into_inner().unwrap_or(parsed_leaf))
 }
 
-/// The first certificate to expire on one path, including its `leaf` and its root, which is among `anchors`.
+/// The first certificate to expire on one path, including its `leaf` and its root, which is among
+/// `anchors`.
 fn first_to_expire_on(
     path: &VerifiedPath<'_>,
     leaf: &Certificate,
@@ -70,8 +71,8 @@ fn first_to_expire_on(
         .min_by_key(expiry)
 }
 
-/// Returns the server's certificate or its issuer's, whichever expires first. Used if the trusted roots are
-/// not known.
+/// Returns the server's certificate or its issuer's, whichever expires first. Used if the trusted
+/// roots are not known.
 pub(super) fn first_to_expire_unverified(presented: &[CertificateDer<'_>]) -> Option<Certificate> {
     let (leaf, others) = presented.split_first()?;
     let leaf = Certificate::parse(leaf, true)?;

@@ -1,6 +1,7 @@
 //! Sends requests with reqwest, for [`HttpCheck`](super::HttpCheck) and the `health` command.
 //!
-//! Errors never contain the URL. Their kind is [`TimedOut`](io::ErrorKind::TimedOut) after a timeout.
+//! Errors never contain the URL. Their kind is [`TimedOut`](io::ErrorKind::TimedOut) after a
+//! timeout.
 
 use std::error::Error;
 use std::io;
@@ -67,7 +68,8 @@ pub struct BufferedResponse {
 
 impl Client {
     /// Sends `request`, follows redirects, and reads up to `max_body_bytes` of the last response.
-    /// `configure` adjusts reqwest's client. Cancel safe: dropping the future closes the connection.
+    /// `configure` adjusts reqwest's client. Cancel safe: dropping the future closes the
+    /// connection.
     ///
     /// # Errors
     ///
@@ -143,7 +145,8 @@ impl Client {
 
     #[cfg(any(feature = "aws-lc-rs", feature = "ring"))]
     fn tls_builder(&self, request: &Request) -> io::Result<ClientBuilder> {
-        // reqwest always needs a configuration, but an `http` URL must work without root certificates.
+        // reqwest always needs a configuration, but an `http` URL must work without root
+        // certificates.
         let mut tls = match request.url().scheme() {
             "https" => self.tls.probe_config()?,
             _ => Tls::not_verified().probe_config()?,
@@ -153,7 +156,8 @@ impl Client {
         Ok(reqwest::Client::builder().tls_backend_preconfigured(tls))
     }
 
-    /// Refuses a redirect to HTTPS. The service may have enabled TLS in reqwest, but it would ignore our settings.
+    /// Refuses a redirect to HTTPS. The service may have enabled TLS in reqwest, but it would
+    /// ignore our settings.
     #[cfg(not(any(feature = "aws-lc-rs", feature = "ring")))]
     #[allow(clippy::unused_self, reason = "the signature is the same with TLS")]
     fn tls_builder(&self, request: &Request) -> io::Result<ClientBuilder> {
@@ -168,7 +172,8 @@ impl Client {
 
         match request.url().scheme() {
             "https" => Err(io::Error::other(crate::tls::missing_provider())),
-            // Otherwise reqwest would load the system's roots in each run, and fail in an image that has none.
+            // Otherwise reqwest would load the system's roots in each run, and fail in an image
+            // that has none.
             _ => Ok(reqwest::Client::builder().tls_certs_only([])),
         }
     }
@@ -196,7 +201,8 @@ pub(super) async fn send(
 ) -> io::Result<Response> {
     let body = request.body().and_then(Body::as_bytes).unwrap_or_default();
     let mut headers = request.headers().clone();
-    // hyper omits the length of an empty body, to which some servers respond with 411 (RFC 9110, section 8.6).
+    // hyper omits the length of an empty body, to which some servers respond with 411 (RFC 9110,
+    // section 8.6).
     if body.is_empty()
         && matches!(
             *request.method(),
@@ -259,7 +265,8 @@ fn lacks_close_notify(error: &io::Error) -> bool {
     error.to_string().contains("close_notify")
 }
 
-/// Formats the origin of `url`. The path is left out too, because many hosted APIs have their key there.
+/// Formats the origin of `url`. The path is left out too, because many hosted APIs have their key
+/// there.
 pub(super) fn shown(url: &Url) -> String {
     url.origin().ascii_serialization()
 }

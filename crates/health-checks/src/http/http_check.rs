@@ -33,23 +33,25 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 
 /// Checks that a URL responds as expected. Use it for an HTTP API that the service depends on.
 ///
-/// The check is healthy if the response has the expected status (200 to 299 by default), headers and body. Otherwise it
-/// is unhealthy. With [`Tls::not_verified`] it is at best degraded.
+/// The check is healthy if the response has the expected status (200 to 299 by default), headers
+/// and body. Otherwise it is unhealthy. With [`Tls::not_verified`] it is at best degraded.
 ///
-/// - **The default client** speaks HTTP/1.1, opens a new connection for each run, and uses no proxy.
-///   [`with_client`](Self::with_client) uses the service's client instead.
-/// - **DNS:** use `with_client` if the check should need it only for a new connection. The default client needs it for
-///   each run.
-/// - **Redirects** are not followed by the default client; see [`max_redirects`](Self::max_redirects).
+/// - **The default client** speaks HTTP/1.1, opens a new connection for each run, and uses no
+///   proxy. [`with_client`](Self::with_client) uses the service's client instead.
+/// - **DNS:** use `with_client` if the check should need it only for a new connection. The default
+///   client needs it for each run.
+/// - **Redirects** are not followed by the default client; see
+///   [`max_redirects`](Self::max_redirects).
 /// - **Certificates** of servers need a subject alternative name. For a client certificate, see
 ///   [`Tls::client_certificate`].
 /// - **Bodies** are read up to 64 KiB.
-/// - **Credentials** in the URL are sent as Basic authorization. Messages and the log show only the origin of a
-///   URL, because its path or query may contain a key. Name the check after what it requests.
+/// - **Credentials** in the URL are sent as Basic authorization. Messages and the log show only the
+///   origin of a URL, because its path or query may contain a key. Name the check after what it
+///   requests.
 ///
-/// The check is registered as `http`, and runs every 5 s with a total timeout of 5 s. Its details are `status_code`,
-/// `latency_ms`, `remote_address`, `tls` (`verified`, `not verified`, `as configured`, `none`), `body_bytes`, and
-/// `body_truncated` and `redirects` if they apply.
+/// The check is registered as `http`, and runs every 5 s with a total timeout of 5 s. Its details
+/// are `status_code`, `latency_ms`, `remote_address`, `tls` (`verified`, `not verified`,
+/// `as configured`, `none`), `body_bytes`, and `body_truncated` and `redirects` if they apply.
 ///
 /// # Examples
 ///
@@ -82,8 +84,8 @@ enum HttpClient {
 impl HttpCheck {
     /// Creates a check that sends a `GET` request to `url`.
     ///
-    /// Registration fails unless `url` is a valid `http` or `https` URL. `https` needs the `ring` or `aws-lc-rs`
-    /// feature.
+    /// Registration fails unless `url` is a valid `http` or `https` URL. `https` needs the `ring`
+    /// or `aws-lc-rs` feature.
     pub fn new(url: &str) -> Self {
         Self(Exchange::new(url, HttpClient::Own(Client::default()))).update(|exchange| {
             let has_tls = cfg!(any(feature = "aws-lc-rs", feature = "ring"));
@@ -91,12 +93,14 @@ impl HttpCheck {
         })
     }
 
-    /// Creates a check that sends a `GET` request to `url` with the service's reqwest client. Use it if the request
-    /// needs the service's proxy or credentials. Registration fails unless `url` is a valid `http` or `https` URL.
+    /// Creates a check that sends a `GET` request to `url` with the service's reqwest client. Use
+    /// it if the request needs the service's proxy or credentials. Registration fails unless `url`
+    /// is a valid `http` or `https` URL.
     ///
-    /// The client keeps its settings: proxy, certificates, default headers, redirects, name resolver,
-    /// connection pool and HTTP/2. The check's timeout and its limit on the body apply as well.
-    /// If the client follows redirects, it also sends custom headers and the body to other origins.
+    /// The client keeps its settings: proxy, certificates, default headers, redirects, name
+    /// resolver, connection pool and HTTP/2. The check's timeout and its limit on the body apply as
+    /// well. If the client follows redirects, it also sends custom headers and the body to other
+    /// origins.
     ///
     /// # Examples
     ///
@@ -128,8 +132,8 @@ impl HttpCheck {
         })
     }
 
-    /// Sets a request header, such as an API key. It replaces an earlier header of that name. Its value appears in no
-    /// message or log.
+    /// Sets a request header, such as an API key. It replaces an earlier header of that name. Its
+    /// value appears in no message or log.
     ///
     /// Registration fails if the header is malformed, or frames the message like `Content-Length`.
     pub fn header(self, name: &str, value: &str) -> Self {
@@ -147,7 +151,8 @@ impl HttpCheck {
         })
     }
 
-    /// Sets the request body, for a [`method`](Self::method) such as `POST`. The body appears in no message or log.
+    /// Sets the request body, for a [`method`](Self::method) such as `POST`. The body appears in no
+    /// message or log.
     pub fn body(self, body: impl Into<String>) -> Self {
         self.update(|exchange| {
             *exchange.request.body_mut() = Some(body.into().into());
@@ -160,8 +165,8 @@ impl HttpCheck {
         self.expect_statuses([status])
     }
 
-    /// Sets the status codes that are healthy. By default, 200 to 299 are. Add 401, for example, to check an API
-    /// without credentials.
+    /// Sets the status codes that are healthy. By default, 200 to 299 are. Add 401, for example, to
+    /// check an API without credentials.
     ///
     /// # Examples
     ///
@@ -177,7 +182,8 @@ impl HttpCheck {
         })
     }
 
-    /// Requires a response header whose value contains `part`. With an empty `part`, the header only has to be present.
+    /// Requires a response header whose value contains `part`. With an empty `part`, the header
+    /// only has to be present.
     ///
     /// Registration fails if `name` is malformed.
     pub fn header_contains(self, name: &str, part: &str) -> Self {
@@ -188,11 +194,12 @@ impl HttpCheck {
         })
     }
 
-    /// Requires `text` in the part of the response body that is [read](Self::max_body_bytes). Use it for a server that
-    /// responds with 200 even if it is unhealthy. Each call adds a requirement.
+    /// Requires `text` in the part of the response body that is [read](Self::max_body_bytes). Use
+    /// it for a server that responds with 200 even if it is unhealthy. Each call adds a
+    /// requirement.
     ///
-    /// The text may occur anywhere, so `"status":"ok"` also matches a healthy part nested in a failed report. For JSON,
-    /// write a [custom check](health_core::check_fn) that parses the body.
+    /// The text may occur anywhere, so `"status":"ok"` also matches a healthy part nested in a
+    /// failed report. For JSON, write a [custom check](health_core::check_fn) that parses the body.
     pub fn body_contains(self, text: impl Into<Vec<u8>>) -> Self {
         self.update(|exchange| {
             exchange.expectation.body.push(text.into());
@@ -200,8 +207,8 @@ impl HttpCheck {
         })
     }
 
-    /// Sets how many bytes of the response body are read. The default is 64 KiB. With 0 the check does not wait for the
-    /// body, which suits an endless stream.
+    /// Sets how many bytes of the response body are read. The default is 64 KiB. With 0 the check
+    /// does not wait for the body, which suits an endless stream.
     ///
     /// Registration fails above 64 MiB.
     pub fn max_body_bytes(self, bytes: usize) -> Self {
@@ -214,8 +221,9 @@ impl HttpCheck {
         })
     }
 
-    /// Sets how many redirects the check follows. By default a redirect is the final response. A redirect from HTTPS to
-    /// HTTP fails, and credentials, headers and the body are not sent to another origin.
+    /// Sets how many redirects the check follows. By default a redirect is the final response. A
+    /// redirect from HTTPS to HTTP fails, and credentials, headers and the body are not sent to
+    /// another origin.
     ///
     /// Registration fails above 20, or with the service's client, which has its own policy.
     pub fn max_redirects(self, max: u8) -> Self {
@@ -228,9 +236,11 @@ impl HttpCheck {
         })
     }
 
-    /// Sets the TLS settings, for a server with a private authority or one that requires a client certificate.
+    /// Sets the TLS settings, for a server with a private authority or one that requires a client
+    /// certificate.
     ///
-    /// Registration fails unless the URL is `https`, or with the service's client, which has its own settings.
+    /// Registration fails unless the URL is `https`, or with the service's client, which has its
+    /// own settings.
     pub fn tls(self, tls: Tls) -> Self {
         self.update(|exchange| {
             exchange.own_client("tls")?.tls = tls;
@@ -252,7 +262,8 @@ impl HttpCheck {
 
 impl Exchange {
     fn new(url: &str, client: HttpClient) -> Result<Self, String> {
-        // As in `http://$HOST/health` with an empty variable. The parser would take `health` as the host.
+        // As in `http://$HOST/health` with an empty variable. The parser would take `health` as the
+        // host.
         let has_host = url.split('/').nth(2).is_some_and(|host| !host.is_empty());
         // The errors omit the URL, which may contain a password.
         let url = Url::parse(url).map_err(|error| format!("invalid URL: {error}"))?;

@@ -46,11 +46,11 @@ pub(crate) async fn resolve(
         .map_err(|error| io::Error::other(error.to_string()))
 }
 
-/// Connects to the first address of `endpoint` that accepts the connection. `prepare` sets the options
-/// of each socket. Cancel safe.
+/// Connects to the first address of `endpoint` that accepts the connection. `prepare` sets the
+/// options of each socket. Cancel safe.
 ///
-/// Each address gets an equal share of the remaining time, so that the next one is tried if one drops
-/// packets.
+/// Each address gets an equal share of the remaining time, so that the next one is tried if one
+/// drops packets.
 pub(crate) async fn connect(
     resolver: &Resolver,
     endpoint: &Endpoint,

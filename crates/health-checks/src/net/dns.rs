@@ -22,14 +22,14 @@ const MAX_SHOWN: usize = 10;
 
 /// Checks that this machine can resolve a name.
 ///
-/// Use it to tell a DNS failure from a failure of the server behind the name. It uses the system's resolver, with its
-/// hosts file, DNS servers and caches.
+/// Use it to tell a DNS failure from a failure of the server behind the name. It uses the system's
+/// resolver, with its hosts file, DNS servers and caches.
 ///
-/// The check is healthy if the name has [enough addresses](Self::lower_limits), one by default, and all
-/// [expected](Self::expect_address) ones.
+/// The check is healthy if the name has [enough addresses](Self::lower_limits), one by default, and
+/// all [expected](Self::expect_address) ones.
 ///
-/// The check is registered as `dns`, and runs every 60 s with a timeout of 5 s. Its details are `answers` (the first
-/// ten addresses), `answer_count` and `latency_ms`.
+/// The check is registered as `dns`, and runs every 60 s with a timeout of 5 s. Its details are
+/// `answers` (the first ten addresses), `answer_count` and `latency_ms`.
 ///
 /// # Examples
 ///
@@ -41,7 +41,8 @@ const MAX_SHOWN: usize = 10;
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct DnsCheck {
-    /// The name, or the problem with it. An invalid name is not kept, because it may be a URL with a password.
+    /// The name, or the problem with it. An invalid name is not kept, because it may be a URL with
+    /// a password.
     name: Result<String, String>,
     limits: StatusLimits,
     expected: Vec<IpAddr>,
@@ -49,7 +50,8 @@ pub struct DnsCheck {
 }
 
 impl DnsCheck {
-    /// Creates a check that resolves `name`. Write an international name in its ASCII form (`xn--…`).
+    /// Creates a check that resolves `name`. Write an international name in its ASCII form
+    /// (`xn--…`).
     ///
     /// Registration fails unless `name` is a host name. An IP address is not one.
     pub fn new(name: &str) -> Self {
@@ -65,8 +67,8 @@ impl DnsCheck {
         }
     }
 
-    /// Sets the numbers of addresses below which the check is degraded and unhealthy. Both are 1 by default. Raise them
-    /// for a name that should list several servers.
+    /// Sets the numbers of addresses below which the check is degraded and unhealthy. Both are 1 by
+    /// default. Raise them for a name that should list several servers.
     ///
     /// Registration fails unless `unhealthy` ≤ `degraded`.
     pub fn lower_limits(mut self, degraded: u16, unhealthy: u16) -> Self {

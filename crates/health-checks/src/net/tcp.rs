@@ -15,8 +15,9 @@ const NAME: &str = "tcp";
 
 /// Checks that a TCP port accepts connections. Use it for a server that has no more specific check.
 ///
-/// The check is healthy if any address of the host accepts the connection, and unhealthy otherwise. The kernel accepts
-/// connections even if the program behind the port hangs, so prefer `HttpCheck` (`http` feature) for an HTTP server.
+/// The check is healthy if any address of the host accepts the connection, and unhealthy otherwise.
+/// The kernel accepts connections even if the program behind the port hangs, so prefer `HttpCheck`
+/// (`http` feature) for an HTTP server.
 ///
 /// # Servers that count connections
 ///
@@ -26,8 +27,8 @@ const NAME: &str = "tcp";
 /// does not work on other systems, through a proxy, or if this machine is too busy to close the
 /// connection within 200 ms. For a database, use its own check, such as `MysqlCheck`.
 ///
-/// The check is registered as `tcp`, and runs every 5 s with a timeout of 5 s. Its details are `latency_ms` and
-/// `remote_address`.
+/// The check is registered as `tcp`, and runs every 5 s with a timeout of 5 s. Its details are
+/// `latency_ms` and `remote_address`.
 ///
 /// # Examples
 ///

@@ -22,14 +22,16 @@ impl<S> Layer<S> for RateRecorder {
     }
 }
 
-/// A tower service that records each HTTP request in a [`RateRecorder`], with the time until the head of its response.
+/// A tower service that records each HTTP request in a [`RateRecorder`], with the time until the
+/// head of its response.
 ///
 /// To create one, add the recorder to a router as a layer.
 ///
-/// A 5xx status, an error and a panic count as errors. A cancelled request counts with its latency only.
+/// A 5xx status, an error and a panic count as errors. A cancelled request counts with its latency
+/// only.
 ///
-/// Responses from `health-http` are not recorded. Otherwise the 503 of a readiness probe would be an error, and keep
-/// the node from becoming ready again.
+/// Responses from `health-http` are not recorded. Otherwise the 503 of a readiness probe would be
+/// an error, and keep the node from becoming ready again.
 #[derive(Clone, Debug)]
 pub struct RateService<S> {
     inner: S,
@@ -68,7 +70,8 @@ where
 /// What has become of a request.
 #[derive(Clone, Copy)]
 enum RequestState {
-    /// There is no response yet. A request that is dropped in this state was cancelled, or its handler panicked.
+    /// There is no response yet. A request that is dropped in this state was cancelled, or its
+    /// handler panicked.
     Pending,
     Succeeded,
     /// The service returned an error, or a 5xx status.

@@ -44,12 +44,13 @@ const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 ///
 /// # Without traffic
 ///
-/// An idle service is healthy. Errors expire with the window, so a node that this check took out of service
-/// returns to it without any traffic.
+/// An idle service is healthy. Errors expire with the window, so a node that this check took out of
+/// service returns to it without any traffic.
 ///
-/// The check is registered as `rate`, is passive, and has a timeout of 5 s. It runs four times per window, and at least
-/// every 15 s. Its details are `samples`, `errors`, `error_rate`, `p50_ms`, `p95_ms`, `p99_ms` and `window_seconds`.
-/// The rate and the percentiles are missing while there are no samples.
+/// The check is registered as `rate`, is passive, and has a timeout of 5 s. It runs four times per
+/// window, and at least every 15 s. Its details are `samples`, `errors`, `error_rate`, `p50_ms`,
+/// `p95_ms`, `p99_ms` and `window_seconds`. The rate and the percentiles are missing while there
+/// are no samples.
 ///
 /// # Examples
 ///
@@ -91,8 +92,8 @@ impl RateCheck {
         Self::with_window(WINDOW)
     }
 
-    /// Creates a check over a window of `length`. A longer window suits a service with little traffic; a shorter one
-    /// reacts sooner.
+    /// Creates a check over a window of `length`. A longer window suits a service with little
+    /// traffic; a shorter one reacts sooner.
     ///
     /// Registration fails unless `length` is from 1 s to 24 h.
     pub fn with_window(length: Duration) -> Self {
@@ -106,8 +107,8 @@ impl RateCheck {
         }
     }
 
-    /// Sets how many samples the window needs before the limits apply. The default is 20. It keeps a few errors from
-    /// making an idle service unhealthy.
+    /// Sets how many samples the window needs before the limits apply. The default is 20. It keeps
+    /// a few errors from making an idle service unhealthy.
     ///
     /// Registration fails if `samples` is 0.
     pub fn min_samples(mut self, samples: u32) -> Self {
@@ -115,7 +116,8 @@ impl RateCheck {
         self
     }
 
-    /// Sets the error rates from which the check is degraded and unhealthy. The defaults are 0.01 and 0.05.
+    /// Sets the error rates from which the check is degraded and unhealthy. The defaults are 0.01
+    /// and 0.05.
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
@@ -123,8 +125,9 @@ impl RateCheck {
         self
     }
 
-    /// Sets which quantile of the response times is watched, and the times from which the check is degraded and
-    /// unhealthy. The defaults are 0.95, 1 s and 5 s. Response times are accurate to 1 %, up to an hour.
+    /// Sets which quantile of the response times is watched, and the times from which the check is
+    /// degraded and unhealthy. The defaults are 0.95, 1 s and 5 s. Response times are accurate to
+    /// 1 %, up to an hour.
     ///
     /// Registration fails unless 0 < `quantile` ≤ 1, and 0 < `degraded` ≤ `unhealthy` ≤ 1 h.
     pub fn response_time_limits(
@@ -138,21 +141,23 @@ impl RateCheck {
         self
     }
 
-    /// Returns the handle through which the service records its work. Call it before you register the check.
+    /// Returns the handle through which the service records its work. Call it before you register
+    /// the check.
     pub fn recorder(&self) -> RateRecorder {
         self.recorder.clone()
     }
 
-    /// Registers this check as the measure of the node's requests, and returns the recorder, which is also a tower
-    /// layer. Use it instead of `register` for client requests: a cluster weights and restarts its members by this
-    /// check.
+    /// Registers this check as the measure of the node's requests, and returns the recorder, which
+    /// is also a tower layer. Use it instead of `register` for client requests: a cluster weights
+    /// and restarts its members by this check.
     ///
-    /// The check is registered as `requests`, and runs four times per window. It is not critical, because any client
-    /// can provoke errors.
+    /// The check is registered as `requests`, and runs four times per window. It is not critical,
+    /// because any client can provoke errors.
     ///
     /// # Errors
     ///
-    /// Fails if an option is invalid, or if the node already has a check or an extension named `requests`.
+    /// Fails if an option is invalid, or if the node already has a check or an extension named
+    /// `requests`.
     pub fn attach(self, health: &Health) -> Result<RateRecorder, Error> {
         let recorder = self.recorder();
         let check = self.clone().named(RequestStats::CHECK);
@@ -265,7 +270,8 @@ impl From<RateCheck> for Registration {
 
 struct RequestsExtension {
     check: RateCheck,
-    /// The latest result and its expiry. Summing up the window blocks the recorder, so readers share a result.
+    /// The latest result and its expiry. Summing up the window blocks the recorder, so readers
+    /// share a result.
     cache: Mutex<Option<(RequestStats, Duration)>>,
 }
 
@@ -279,8 +285,8 @@ impl Extension for RequestsExtension {
     }
 }
 
-/// Records the results of the service's work. Clones record into the same window. As a tower layer it records
-/// [HTTP requests](super::RateService).
+/// Records the results of the service's work. Clones record into the same window. As a tower layer
+/// it records [HTTP requests](super::RateService).
 ///
 /// Recording takes less than a microsecond and needs no runtime. It uses at most 150 KB.
 ///

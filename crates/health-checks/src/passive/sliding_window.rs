@@ -98,8 +98,8 @@ impl SlidingWindow {
     }
 }
 
-/// Whether the bucket is within the window whose newest bucket is `now`. A newer bucket was recorded
-/// by a thread that read the clock later.
+/// Whether the bucket is within the window whose newest bucket is `now`. A newer bucket was
+/// recorded by a thread that read the clock later.
 fn within(bucket: u64, now: u64) -> bool {
     bucket > now || now - bucket < u64::from(BUCKETS)
 }

@@ -15,10 +15,12 @@ use crate::clock;
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Leaves most of a check's default timeout to the query.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// After this many renewals in a row without a response, the old connections no longer count as evidence.
+/// After this many renewals in a row without a response, the old connections no longer count as
+/// evidence.
 const MAX_FAILED_RENEWALS: u32 = 3;
 
-/// Runs `query` on a connection of a pool, and returns the connection to the pool if `keep` accepts the response.
+/// Runs `query` on a connection of a pool, and returns the connection to the pool if `keep` accepts
+/// the response.
 ///
 /// If the future is dropped before the answer arrives, for example at a deadline, `close` removes
 /// the connection from the pool. Otherwise the next user of the connection could read the late
@@ -40,8 +42,8 @@ pub async fn with_connection<C, T>(
 /// The idle connections of a check or a store. Their number is bounded by the peak number of
 /// concurrent calls.
 ///
-/// A call takes a connection, and returns it if it still works. If the call fails or is dropped, the
-/// connection is closed.
+/// A call takes a connection, and returns it if it still works. If the call fails or is dropped,
+/// the connection is closed.
 #[derive(Debug)]
 pub struct IdleConnections<C>(Mutex<Idle<C>>);
 
@@ -79,15 +81,18 @@ impl<C> IdleConnections<C> {
         lock(&self.0).connections.is_empty()
     }
 
-    /// Once a minute, replaces the idle connections with the one that `connect` opens. A check calls this before
-    /// [`take`](Self::take), because an old connection outlives a changed password or an expired certificate.
+    /// Once a minute, replaces the idle connections with the one that `connect` opens. A check
+    /// calls this before [`take`](Self::take), because an old connection outlives a changed
+    /// password or an expired certificate.
     ///
-    /// The old connections stay if the server is at its limit of connections. If it is slow or unreachable, they stay
-    /// for two more minutes, and then the check has to connect anew. Cancel safe.
+    /// The old connections stay if the server is at its limit of connections. If it is slow or
+    /// unreachable, they stay for two more minutes, and then the check has to connect anew. Cancel
+    /// safe.
     ///
     /// # Errors
     ///
-    /// The server rejects new connections for another reason than load. The old ones are then closed.
+    /// The server rejects new connections for another reason than load. The old ones are then
+    /// closed.
     pub async fn renew(
         &self,
         connect: impl Future<Output = Result<C, ServerError>>,
@@ -145,7 +150,8 @@ pub type QueryFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 /// Limits a check to one query in flight on a client that the service shares with it.
 ///
 /// Such a client queues its queries. Without the limit each run against a server that hangs would
-/// add one. A query may outlive the run that started it; the next run waits for it. Runs must not overlap.
+/// add one. A query may outlive the run that started it; the next run waits for it. Runs must not
+/// overlap.
 pub struct InFlight<T>(Mutex<Option<QueryFuture<T>>>);
 
 impl<T> Default for InFlight<T> {
@@ -167,9 +173,11 @@ impl<T> InFlight<T> {
         Some(self.run(earlier).await)
     }
 
-    /// Runs `query`. Call [`wait`](Self::wait) first. Cancel safe: the next run waits for the query.
+    /// Runs `query`. Call [`wait`](Self::wait) first. Cancel safe: the next run waits for the
+    /// query.
     pub async fn run(&self, query: QueryFuture<T>) -> T {
-        // Keeps the query if the run is dropped, but not after a panic: that future must not be polled again.
+        // Keeps the query if the run is dropped, but not after a panic: that future must not be
+        // polled again.
         let mut query = guard_on_success(query, |query| *lock(&self.0) = Some(query));
         let answer = query.as_mut().await;
         drop(ScopeGuard::into_inner(query));

@@ -14,7 +14,8 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Decodes a percent-encoded user and password; `None` if one is not valid UTF-8, or the user is empty.
+    /// Decodes a percent-encoded user and password; `None` if one is not valid UTF-8, or the user
+    /// is empty.
     pub fn decode(user: &str, password: Option<&str>) -> Option<Self> {
         let user = percent_decode(user).filter(|user| !user.is_empty())?;
         let password = match password {
@@ -38,7 +39,8 @@ impl fmt::Debug for Credentials {
 
 /// Describes a parameter of a URL for an error, as ``the parameter `name` `` or `a parameter`.
 ///
-/// A password with unescaped characters can be mistaken for a parameter, so only a plausible name is shown.
+/// A password with unescaped characters can be mistaken for a parameter, so only a plausible name
+/// is shown.
 pub fn describe_parameter(name: &str) -> String {
     let is_word = name
         .bytes()

@@ -1,4 +1,5 @@
-//! Errors of servers: a public message that says what was observed, and the private error for the log.
+//! Errors of servers: a public message that says what was observed, and the private error for the
+//! log.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -44,10 +45,11 @@ pub enum ErrorKind {
     UnexpectedAnswer,
     /// The service closed the pool.
     PoolClosed,
-    /// The pool has no free connection, but queries on its connections get responses. This is load, so a check is only
-    /// degraded.
+    /// The pool has no free connection, but queries on its connections get responses. This is load,
+    /// so a check is only degraded.
     PoolBusy,
-    /// The server responds, but no query on the pool's connections has had a response for at least this long.
+    /// The server responds, but no query on the pool's connections has had a response for at least
+    /// this long.
     PoolStuck(Duration),
     /// Another error of the pool.
     Pool,
@@ -162,13 +164,15 @@ impl ServerError {
         }
     }
 
-    /// Adds the underlying error, which only the log shows. Use it for text that the public message must not quote.
+    /// Adds the underlying error, which only the log shows. Use it for text that the public message
+    /// must not quote.
     pub fn with_error(mut self, error: impl Into<BoxError>) -> Self {
         self.error = Some(error.into());
         self
     }
 
-    /// Appends the server's own error text to the public message. The text must not contain user data.
+    /// Appends the server's own error text to the public message. The text must not contain user
+    /// data.
     pub fn quoting(mut self, words: impl Display) -> Self {
         self.quote = Some(words.to_string());
         self
@@ -205,15 +209,15 @@ impl ServerError {
         (self.message(name), self.error)
     }
 
-    /// Converts this into a boxed error whose message calls the server `name`. Use it in an adapter or a store. The
-    /// underlying error becomes the source.
+    /// Converts this into a boxed error whose message calls the server `name`. Use it in an adapter
+    /// or a store. The underlying error becomes the source.
     pub fn into_error(self, name: &str) -> BoxError {
         let (message, source) = self.into_parts(name);
         Box::new(NamedError { message, source })
     }
 
-    /// Converts this into the outcome of a check, with a message that calls the server `name`. A [busy
-    /// pool](ErrorKind::PoolBusy) is degraded, and everything else is unhealthy.
+    /// Converts this into the outcome of a check, with a message that calls the server `name`. A
+    /// [busy pool](ErrorKind::PoolBusy) is degraded, and everything else is unhealthy.
     pub fn outcome(self, name: &str) -> Outcome {
         let message = self.message(name);
         let outcome = match self.kind {
@@ -253,7 +257,8 @@ pub enum Stage {
     Answer,
 }
 
-/// Awaits `work` until `deadline`. Wrap each step of a check in it, so that a timeout names its `stage`.
+/// Awaits `work` until `deadline`. Wrap each step of a check in it, so that a timeout names its
+/// `stage`.
 ///
 /// # Errors
 ///

@@ -1,4 +1,5 @@
-//! Compares the state of a database with the expectations of a check: writability, role and connections.
+//! Compares the state of a database with the expectations of a check: writability, role and
+//! connections.
 
 use std::fmt;
 

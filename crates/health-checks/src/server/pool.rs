@@ -1,4 +1,5 @@
-//! Distinguishes a full pool from a server that is down or hangs. Both leave a check without a connection.
+//! Distinguishes a full pool from a server that is down or hangs. Both leave a check without a
+//! connection.
 
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -13,7 +14,8 @@ use crate::clock;
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Logs in outside of a pool, sends a query, and disconnects. A login alone would prove only that a pooler is up.
+/// Logs in outside of a pool, sends a query, and disconnects. A login alone would prove only that a
+/// pooler is up.
 pub type Login = QueryFuture<Result<(), ServerError>>;
 
 /// A connection pool that a check shares with the service.
@@ -22,19 +24,22 @@ pub trait Pool: Send + Sync + 'static {
     /// Whether the pool has connections. Some pools also count those that they are opening.
     fn has_connections(&self) -> bool;
 
-    /// Waits for a connection of the pool, and sends a trivial query. Closes the connection if the query has no
-    /// response within `timeout`, or if the future is dropped during the query.
+    /// Waits for a connection of the pool, and sends a trivial query. Closes the connection if the
+    /// query has no response within `timeout`, or if the future is dropped during the query.
     async fn ping(&self, timeout: Duration) -> Result<(), ServerError>;
 
-    /// Returns a login outside of the pool. With `None`, a timeout of the pool means that the pool is full.
+    /// Returns a login outside of the pool. With `None`, a timeout of the pool means that the pool
+    /// is full.
     ///
-    /// `health-sqlx` returns `None`, and logs in by itself. An sqlx pool retries a refused connection without
-    /// reporting it, so an empty pool and a lag source need a login too, to report the reason at once. This login runs
-    /// only for a check on a pool that has connections. If you change how its result is judged, change both.
+    /// `health-sqlx` returns `None`, and logs in by itself. An sqlx pool retries a refused
+    /// connection without reporting it, so an empty pool and a lag source need a login too, to
+    /// report the reason at once. This login runs only for a check on a pool that has connections.
+    /// If you change how its result is judged, change both.
     fn login(&self) -> Option<Login>;
 
-    /// Makes queries only wait for the pool, if they would otherwise log in outside of it. Use it for a query that is
-    /// part of a request, because each request of a busy service would open a connection.
+    /// Makes queries only wait for the pool, if they would otherwise log in outside of it. Use it
+    /// for a query that is part of a request, because each request of a busy service would open a
+    /// connection.
     fn disable_login(&self) {}
 }
 
@@ -46,10 +51,12 @@ pub(super) enum Failure {
     Other(ServerError),
 }
 
-/// Awaits the `queries` of a run, which end by `deadline`, and finds out whether a failure is due to a full pool.
+/// Awaits the `queries` of a run, which end by `deadline`, and finds out whether a failure is due
+/// to a full pool.
 ///
-/// Logs in at most once: when a fifth of the time has passed, or when the pool times out. The login gets the rest of
-/// the time, because the load that fills a pool also slows a login down. Cancel safe.
+/// Logs in at most once: when a fifth of the time has passed, or when the pool times out. The login
+/// gets the rest of the time, because the load that fills a pool also slows a login down. Cancel
+/// safe.
 pub(super) async fn diagnose<T>(
     pool: &dyn Pool,
     deadline: Instant,
@@ -80,7 +87,8 @@ pub(super) async fn diagnose<T>(
         _ if !pool.has_connections() => return Err(Failure::Other(error)),
         ErrorKind::TooManyConnections => return Err(Failure::PoolFull(error)),
         ErrorKind::TimedOut(Stage::Pool) => {}
-        // A new login would time out too. But the deadline may have cut short a login that had only just begun.
+        // A new login would time out too. But the deadline may have cut short a login that had only
+        // just begun.
         ErrorKind::TimedOut(Stage::Connect) if clock::instant() >= deadline => {}
         _ => return Err(Failure::Other(error)),
     }

@@ -1,8 +1,10 @@
-//! Distinguishes a busy pool from a stuck one. Both are full, but only a busy pool keeps serving queries.
+//! Distinguishes a busy pool from a stuck one. Both are full, but only a busy pool keeps serving
+//! queries.
 //!
-//! A run gives up too early to see that, because the queue of a busy pool can be much longer than a check's timeout. So
-//! a run that finds the pool full starts pings, which stay in the queue after the run has ended. Under overload a ping
-//! times out as often as any request does, so several must wait at once.
+//! A run gives up too early to see that, because the queue of a busy pool can be much longer than a
+//! check's timeout. So a run that finds the pool full starts pings, which stay in the queue after
+//! the run has ended. Under overload a ping times out as often as any request does, so several must
+//! wait at once.
 //!
 //! | the pool is full, and | the error is |
 //! |---|---|
@@ -27,7 +29,8 @@ use crate::validation::Validation;
 
 /// The mean time between pings, unless the progress timeout is shorter than its default.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
-/// At five times a pool's capacity, four of five pings time out. That this many do so in a row is very unlikely.
+/// At five times a pool's capacity, four of five pings time out. That this many do so in a row is
+/// very unlikely.
 const PINGS_PER_TIMEOUT: u32 = 60;
 /// How many pings may wait at once.
 const MAX_PINGS: usize = 64;
@@ -54,12 +57,14 @@ struct State {
 struct FullPool {
     /// When the latest run failed.
     failed_at: Instant,
-    /// How long the run could wait for a response. A ping gets the same time once it has a connection.
+    /// How long the run could wait for a response. A ping gets the same time once it has a
+    /// connection.
     query_timeout: Duration,
 }
 
 impl State {
-    /// The time that a ping has for its query, if pings are due. They also end if the check is no longer run.
+    /// The time that a ping has for its query, if pings are due. They also end if the check is no
+    /// longer run.
     fn due_ping(&self, now: Instant) -> Option<Duration> {
         let full = self.full?;
         let age = now.saturating_duration_since(full.failed_at);
@@ -77,15 +82,17 @@ impl State {
         }
     }
 
-    /// An outage starts no pings, because they would fill an idle pool with logins that hang. But a pool that was full
-    /// before keeps them, because only a ping that is already in its queue sees the recovery in time.
+    /// An outage starts no pings, because they would fill an idle pool with logins that hang. But a
+    /// pool that was full before keeps them, because only a ping that is already in its queue sees
+    /// the recovery in time.
     fn record_outage(&mut self, now: Instant) {
         if let Some(full) = &mut self.full {
             full.failed_at = now;
         }
     }
 
-    /// Load can also slow a login down. That is no outage if a ping has had a response during the same run.
+    /// Load can also slow a login down. That is no outage if a ping has had a response during the
+    /// same run.
     fn reclassify(&self, failure: Failure) -> Failure {
         match failure {
             Failure::Other(error)
@@ -139,8 +146,8 @@ impl PoolMonitor {
     ///
     /// # Errors
     ///
-    /// Returns the error of the queries, or that of a login outside of the pool if it explains more. For a full pool,
-    /// see the table of the module.
+    /// Returns the error of the queries, or that of a login outside of the pool if it explains
+    /// more. For a full pool, see the table of the module.
     pub async fn run<T>(
         &self,
         deadline: Instant,
@@ -200,7 +207,8 @@ impl fmt::Debug for PoolMonitor {
     }
 }
 
-/// Starts pings while they are due. Each is a task, because a future that is not polled would block its slot of the pool.
+/// Starts pings while they are due. Each is a task, because a future that is not polled would block
+/// its slot of the pool.
 async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
     let mut receiver = sender.subscribe();
     let mut pings = JoinSet::new();
@@ -215,7 +223,8 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
         if pings.len() < MAX_PINGS {
             pings.spawn(ping(Arc::clone(&pool), sender.clone(), query_timeout));
         }
-        // Without jitter, the pings could always miss the moments at which a periodic load frees its connections.
+        // Without jitter, the pings could always miss the moments at which a periodic load frees
+        // its connections.
         sleep(state.ping_interval().mul_f64(0.5 + fastrand::f64())).await;
     }
 }

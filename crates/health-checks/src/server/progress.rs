@@ -1,4 +1,5 @@
-//! Distinguishes a dependency that is busy from one that is stuck, by the time since its last response. Pure.
+//! Distinguishes a dependency that is busy from one that is stuck, by the time since its last
+//! response. Pure.
 
 use std::time::{Duration, Instant};
 

@@ -18,22 +18,23 @@ use super::error::{ErrorKind, ServerError, Stage, within};
 const MAX_IN_FLIGHT: usize = 2;
 const STAGE: Stage = Stage::Answer;
 
-/// The result of a [`Query`]: the rows of the statement, or the client's error, which the check's message quotes.
+/// The result of a [`Query`]: the rows of the statement, or the client's error, which the check's
+/// message quotes.
 pub type QueryResult<Row> = Result<Vec<Row>, BoxError>;
 
 /// An SQL client or pool that checks and lag sources can query.
 ///
-/// Implement it for a client that `health-postgres` or `health-mysql` does not support, and pass it to their
-/// `ConnectionSource::new`.
+/// Implement it for a client that `health-postgres` or `health-mysql` does not support, and pass it
+/// to their `ConnectionSource::new`.
 ///
-/// The check enforces its timeout. A query that is late keeps running, so that its connection does not return to
-/// the pool with an unread response. A source has at most two queries in flight, and cancels them only when it is
-/// dropped. A panic counts as an error.
+/// The check enforces its timeout. A query that is late keeps running, so that its connection does
+/// not return to the pool with an unread response. A source has at most two queries in flight, and
+/// cancels them only when it is dropped. A panic counts as an error.
 ///
 /// Enable TCP keepalive in the client, so that a query to a vanished host ends.
 pub trait Query: Send + Sync + 'static {
-    /// The type of a row: `String` for PostgreSQL, and `health_mysql::Row` for MySQL. `ConnectionSource::new` has an
-    /// example.
+    /// The type of a row: `String` for PostgreSQL, and `health_mysql::Row` for MySQL.
+    /// `ConnectionSource::new` has an example.
     type Row;
 
     /// Runs one statement without parameters, and returns its rows.
@@ -93,7 +94,8 @@ impl<Row: Send + 'static> CustomClient<Row> {
     ///
     /// # Errors
     ///
-    /// The client fails, or `deadline` passes. `classify` determines the kind of any error but a socket error.
+    /// The client fails, or `deadline` passes. `classify` determines the kind of any error but a
+    /// socket error.
     pub async fn rows(
         &self,
         sql: String,

@@ -48,8 +48,8 @@ impl Version {
         }
     }
 
-    /// The files with a memory limit. At `memory.max` the kernel kills a process, at `memory.high` it
-    /// slows the processes down. Both harm a service.
+    /// The files with a memory limit. At `memory.max` the kernel kills a process, at `memory.high`
+    /// it slows the processes down. Both harm a service.
     fn limit_files(self) -> &'static [&'static str] {
         match self {
             Self::One => &["memory.limit_in_bytes"],
@@ -76,8 +76,9 @@ impl Version {
     }
 }
 
-/// Of the groups that hold this process, the one that is closest to its limit. `None` if no visible group has a
-/// limit below `machine`, the memory of the machine. `root` is `/`, or a temporary directory in tests.
+/// Of the groups that hold this process, the one that is closest to its limit. `None` if no visible
+/// group has a limit below `machine`, the memory of the machine. `root` is `/`, or a temporary
+/// directory in tests.
 pub(super) fn fullest_group(root: &Path, machine: u64) -> io::Result<Option<GroupMemory>> {
     let mut fullest = None;
     for (directory, version) in groups(root, MEMORY)? {
@@ -98,7 +99,8 @@ pub(super) fn own_group(root: &Path, machine: u64) -> io::Result<Option<GroupMem
     }
 }
 
-/// The lowest CPU quota of the groups that hold this process, in cores. `None` if no visible group has a quota.
+/// The lowest CPU quota of the groups that hold this process, in cores. `None` if no visible group
+/// has a quota.
 pub(super) fn cpu_quota(root: &Path) -> io::Result<Option<f64>> {
     let mut quotas = Vec::new();
     for (directory, version) in groups(root, CPU)? {
@@ -107,8 +109,8 @@ pub(super) fn cpu_quota(root: &Path) -> io::Result<Option<f64>> {
     Ok(quotas.into_iter().reduce(f64::min))
 }
 
-/// The directories of the visible groups that hold this process, innermost first, in the hierarchy that has
-/// `controller`. If version 1 has a controller, version 2 does not.
+/// The directories of the visible groups that hold this process, innermost first, in the hierarchy
+/// that has `controller`. If version 1 has a controller, version 2 does not.
 fn groups(root: &Path, controller: &str) -> io::Result<Vec<(PathBuf, Version)>> {
     let membership = read(&root.join("proc/self/cgroup"))?;
     let table = read(&root.join("proc/self/mountinfo"))?;
@@ -139,8 +141,8 @@ fn group_memory(
     let file = version.usage_file();
     let usage = read_number(directory, file)?
         .ok_or_else(|| io::Error::other(format!("{file} is not readable")))?;
-    // Version 1 does not report which part of the kernel's memory is reclaimable. Most of it is: the cache of
-    // directories grows until the group is at its limit.
+    // Version 1 does not report which part of the kernel's memory is reclaimable. Most of it is:
+    // the cache of directories grows until the group is at its limit.
     let kernel = read_number(directory, "memory.kmem.usage_in_bytes")?.unwrap_or(0);
     let stat = read(&directory.join("memory.stat"))?;
     let reclaimable = stat
@@ -153,7 +155,8 @@ fn group_memory(
     Ok(Some(GroupMemory { used, limit }))
 }
 
-/// The CPU quota of one group, in cores: the CPU time that it may use in each period, divided by the period.
+/// The CPU quota of one group, in cores: the CPU time that it may use in each period, divided by
+/// the period.
 fn group_quota(directory: &Path, version: Version) -> io::Result<Option<f64>> {
     match version {
         Version::One => {
@@ -195,7 +198,8 @@ fn parse(text: &str) -> Option<u64> {
     text.trim().parse().ok()
 }
 
-/// The mounts of hierarchies that may have `controller`, except those covered by a later one at the same point.
+/// The mounts of hierarchies that may have `controller`, except those covered by a later one at the
+/// same point.
 fn visible_hierarchies<'a>(table: &'a str, controller: &str) -> Vec<MountInfo<'a>> {
     let mounts = table.lines().filter_map(MountInfo::parse);
     let mut visible: Vec<MountInfo<'_>> = Vec::new();
@@ -225,7 +229,8 @@ fn locate<'a>(
             return Some((&mount.point, below));
         }
     }
-    // In some containers the path is that on the host, and only the container's own group is mounted.
+    // In some containers the path is that on the host, and only the container's own group is
+    // mounted.
     Some((&candidates.next()?.point, Path::new("")))
 }
 

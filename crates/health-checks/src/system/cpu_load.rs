@@ -11,18 +11,20 @@ const NAME: &str = "cpu-load";
 const LIMITS: StatusLimits = StatusLimits::rising(2.0, 4.0);
 const MAX_LIMIT: f64 = 100_000.0;
 
-/// Checks the machine's load average per core. Use it to notice a machine that has more work than it can do.
+/// Checks the machine's load average per core. Use it to notice a machine that has more work than
+/// it can do.
 ///
-/// The load is the number of tasks that run or wait to run, and on Linux also those that wait for a disk. At 1 per
-/// core, all cores are busy and no task waits.
+/// The load is the number of tasks that run or wait to run, and on Linux also those that wait for a
+/// disk. At 1 per core, all cores are busy and no task waits.
 ///
-/// In a container, too, the check compares the load of the whole machine with all cores of the machine. A container's
-/// CPU limit has no effect on it. To notice a container that is throttled at that limit, use
-/// [`CpuUsageCheck`](super::CpuUsageCheck).
+/// In a container, too, the check compares the load of the whole machine with all cores of the
+/// machine. A container's CPU limit has no effect on it. To notice a container that is throttled at
+/// that limit, use [`CpuUsageCheck`](super::CpuUsageCheck).
 ///
 /// The check is degraded from a five-minute average of 2 per core, and unhealthy from 4. At 2, the
-/// `NodeSystemSaturation` alert in [node-exporter's mixin] warns. The check is registered as `cpu-load`, and runs every
-/// 60 s with a timeout of 60 s. Its details are `load_per_core`, `cores`, `load_1m`, `load_5m` and `load_15m`.
+/// `NodeSystemSaturation` alert in [node-exporter's mixin] warns. The check is registered as
+/// `cpu-load`, and runs every 60 s with a timeout of 60 s. Its details are `load_per_core`,
+/// `cores`, `load_1m`, `load_5m` and `load_15m`.
 ///
 /// [node-exporter's mixin]: https://github.com/prometheus/node_exporter/blob/master/docs/node-mixin/config.libsonnet
 ///
@@ -51,8 +53,8 @@ impl CpuLoadCheck {
         Self::default()
     }
 
-    /// Sets the loads per core from which the check is degraded and unhealthy. The defaults are 2 and 4. Lower them for
-    /// a service whose latency suffers as soon as tasks wait.
+    /// Sets the loads per core from which the check is degraded and unhealthy. The defaults are 2
+    /// and 4. Lower them for a service whose latency suffers as soon as tasks wait.
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 100,000.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
@@ -92,8 +94,8 @@ impl From<CpuLoadCheck> for Registration {
     }
 }
 
-/// The cores of the machine. `available_parallelism` would count those of the container, which the load does not
-/// refer to.
+/// The cores of the machine. `available_parallelism` would count those of the container, which the
+/// load does not refer to.
 fn cores() -> usize {
     let mut system = System::new();
     system.refresh_cpu_list(CpuRefreshKind::nothing());

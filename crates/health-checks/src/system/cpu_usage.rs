@@ -15,29 +15,35 @@ use crate::limits::{FRACTIONS, HumanNumber, StatusLimits, percent};
 use crate::validation::{Validated, Validation};
 
 const NAME: &str = "cpu-usage";
-/// Shorter than that of the other system checks, because a mean over a minute hides most throttling.
+/// Shorter than that of the other system checks, because a mean over a minute hides most
+/// throttling.
 const INTERVAL: Duration = Duration::from_secs(15);
-/// The kernel grants a quota in periods of usually 100 ms, so the usage over a shorter time is mostly noise.
+/// The kernel grants a quota in periods of usually 100 ms, so the usage over a shorter time is
+/// mostly noise.
 const MIN_WINDOW: Duration = Duration::from_secs(1);
 
-/// Checks how much of its CPU limit this process uses. Use it to notice a service that is throttled, or soon will be.
+/// Checks how much of its CPU limit this process uses. Use it to notice a service that is
+/// throttled, or soon will be.
 ///
-/// The check divides the CPU time of all threads since its last run by the time that the process was allowed to use.
-/// The limit is the quota of the process's cgroup (version 1 or 2), such as the `limits.cpu: 500m` of a container. Of
-/// several nested cgroups, the lowest quota applies; a container usually sees only its own. Without a quota, or if the
-/// process has fewer cores than the quota allows, the limit is the number of cores that its threads may run on.
+/// The check divides the CPU time of all threads since its last run by the time that the process
+/// was allowed to use. The limit is the quota of the process's cgroup (version 1 or 2), such as the
+/// `limits.cpu: 500m` of a container. Of several nested cgroups, the lowest quota applies; a
+/// container usually sees only its own. Without a quota, or if the process has fewer cores than the
+/// quota allows, the limit is the number of cores that its threads may run on.
 ///
-/// Only this process counts, even if it shares the quota with others. To notice that other programs overload the
-/// machine, use [`CpuLoadCheck`](super::CpuLoadCheck), which in turn cannot see a quota.
+/// Only this process counts, even if it shares the quota with others. To notice that other programs
+/// overload the machine, use [`CpuLoadCheck`](super::CpuLoadCheck), which in turn cannot see a
+/// quota.
 ///
-/// The check is degraded from 90 %. Load is not a failure, so the usage makes it unhealthy only if you set such a
-/// [limit](Self::limits). If the usage cannot be measured, the check is degraded.
+/// The check is degraded from 90 %. Load is not a failure, so the usage makes it unhealthy only if
+/// you set such a [limit](Self::limits). If the usage cannot be measured, the check is degraded.
 ///
-/// The first run has nothing to compare with, and is healthy. A run less than a second after the last measurement
-/// repeats its value. If the limit has changed since the last measurement, the higher of the two limits applies once.
+/// The first run has nothing to compare with, and is healthy. A run less than a second after the
+/// last measurement repeats its value. If the limit has changed since the last measurement, the
+/// higher of the two limits applies once.
 ///
-/// The check is registered as `cpu-usage`, and runs every 15 s with a timeout of 60 s. Its details are `used_percent`,
-/// `used_cores`, `limit_cores`, and `limit_of`, which is `cgroup` or `process`.
+/// The check is registered as `cpu-usage`, and runs every 15 s with a timeout of 60 s. Its details
+/// are `used_percent`, `used_cores`, `limit_cores`, and `limit_of`, which is `cgroup` or `process`.
 ///
 /// # Examples
 ///
@@ -69,13 +75,15 @@ impl CpuUsageCheck {
         Self::default()
     }
 
-    /// Sets the fractions of the CPU limit from which the check is degraded and unhealthy. The defaults are 0.9 and
-    /// [`f64::INFINITY`], which means never. Lower the first if short bursts already slow the service down.
+    /// Sets the fractions of the CPU limit from which the check is degraded and unhealthy. The
+    /// defaults are 0.9 and [`f64::INFINITY`], which means never. Lower the first if short bursts
+    /// already slow the service down.
     ///
-    /// Think twice before you set the second on a critical check: a busy node that becomes unready passes its load on
-    /// to the others.
+    /// Think twice before you set the second on a critical check: a busy node that becomes unready
+    /// passes its load on to the others.
     ///
-    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1, except that `unhealthy` may be infinite.
+    /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1, except that `unhealthy` may be
+    /// infinite.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
         self.degraded = degraded;
         self.unhealthy = unhealthy;
@@ -195,7 +203,8 @@ impl Usage {
     fn between(earlier: Sample, later: Sample) -> Self {
         let elapsed = later.at.saturating_duration_since(earlier.at);
         let cpu_time = later.cpu_time.saturating_sub(earlier.cpu_time);
-        // It is not known when a limit changed. The lower one could make permitted usage look like throttling.
+        // It is not known when a limit changed. The lower one could make permitted usage look like
+        // throttling.
         let limit = if earlier.limit.cores > later.limit.cores {
             earlier.limit
         } else {
@@ -207,8 +216,8 @@ impl Usage {
         }
     }
 
-    /// The used part of the limit, at most 1. A process can exceed its quota slightly: by a burst, or because the
-    /// samples are not aligned with the periods of the quota.
+    /// The used part of the limit, at most 1. A process can exceed its quota slightly: by a burst,
+    /// or because the samples are not aligned with the periods of the quota.
     fn fraction(self) -> f64 {
         (self.used_cores / self.limit.cores).min(1.0)
     }
@@ -226,8 +235,8 @@ struct Meter {
 impl Meter {
     /// Returns the latest usage, or `None` until the first window is complete.
     ///
-    /// A sample that comes too early leaves the baseline as it is. Otherwise frequent runs would never complete a
-    /// window.
+    /// A sample that comes too early leaves the baseline as it is. Otherwise frequent runs would
+    /// never complete a window.
     fn record(&mut self, sample: Sample) -> Option<Usage> {
         let baseline = *self.baseline.get_or_insert(sample);
         if sample.at.saturating_duration_since(baseline.at) >= MIN_WINDOW {

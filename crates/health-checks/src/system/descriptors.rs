@@ -15,11 +15,12 @@ const LIMITS: StatusLimits = StatusLimits::rising(0.8, 0.95);
 
 /// Checks how many file descriptors this process has open, compared with its soft limit.
 ///
-/// Use it to notice a leak early: at the limit, the process can accept no connection and open no file.
+/// Use it to notice a leak early: at the limit, the process can accept no connection and open no
+/// file.
 ///
-/// The check is degraded from 80 % of the limit, and unhealthy from 95 %. Without a limit it is healthy. The check is
-/// registered as `descriptors`, and runs every 60 s with a timeout of 60 s. Its details are `open`, `limit` and
-/// `used_percent`.
+/// The check is degraded from 80 % of the limit, and unhealthy from 95 %. Without a limit it is
+/// healthy. The check is registered as `descriptors`, and runs every 60 s with a timeout of 60 s.
+/// Its details are `open`, `limit` and `used_percent`.
 ///
 /// # Examples
 ///
@@ -48,8 +49,8 @@ impl DescriptorCheck {
         Self::default()
     }
 
-    /// Sets the fractions of the process's limit from which the check is degraded and unhealthy. The defaults are 0.8
-    /// and 0.95.
+    /// Sets the fractions of the process's limit from which the check is degraded and unhealthy.
+    /// The defaults are 0.8 and 0.95.
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {

@@ -26,26 +26,30 @@ const INODE_LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
 ///
 /// Register one for each volume that the service writes to.
 ///
-/// **Space.** The check is degraded from 85 % of the space used, and unhealthy from 95 %. For inodes, the limits are
-/// 90 % and 95 %, where the kubelet evicts pods by default ([`nodefs.inodesFree<5%`]). Like `df`, the check does not
-/// count blocks reserved for privileged processes: at 100 %, the writes of the service fail.
+/// **Space.** The check is degraded from 85 % of the space used, and unhealthy from 95 %. For
+/// inodes, the limits are 90 % and 95 %, where the kubelet evicts pods by default
+/// ([`nodefs.inodesFree<5%`]). Like `df`, the check does not count blocks reserved for privileged
+/// processes: at 100 %, the writes of the service fail.
 ///
-/// **Writes.** The check is unhealthy if the file system becomes read-only or refuses writes, for example after a disk
-/// error. A file system that has been read-only since the first run is healthy however full it is, like the root of a
-/// container with `readOnlyRootFilesystem: true`. For a directory that the service writes to, set
-/// [`require_writable`](Self::require_writable). On Linux, each run creates a temporary file without a name in the
-/// directory. Where the file system has no such files (NFS, FAT), it creates a directory, and removes it at once. If
-/// the service has no permission to do that, the check only knows the mount options.
+/// **Writes.** The check is unhealthy if the file system becomes read-only or refuses writes, for
+/// example after a disk error. A file system that has been read-only since the first run is healthy
+/// however full it is, like the root of a container with `readOnlyRootFilesystem: true`. For a
+/// directory that the service writes to, set [`require_writable`](Self::require_writable). On
+/// Linux, each run creates a temporary file without a name in the directory. Where the file system
+/// has no such files (NFS, FAT), it creates a directory, and removes it at once. If the service has
+/// no permission to do that, the check only knows the mount options.
 ///
-/// **Mounts.** The check is unhealthy if the path is on another file system than before, because a volume was unmounted
-/// or replaced, or a link leads to another one. The check recovers when the former file system is back. If the change
-/// is intended, restart the service. A volume that was mounted after the first run is accepted; to require it from the
-/// start, see [`require_mount_point`](Self::require_mount_point). Another volume at the same mount point is only
-/// noticed on Linux, by its type or source, such as `ext4` and `/dev/sda1`.
+/// **Mounts.** The check is unhealthy if the path is on another file system than before, because a
+/// volume was unmounted or replaced, or a link leads to another one. The check recovers when the
+/// former file system is back. If the change is intended, restart the service. A volume that was
+/// mounted after the first run is accepted; to require it from the start, see
+/// [`require_mount_point`](Self::require_mount_point). Another volume at the same mount point is
+/// only noticed on Linux, by its type or source, such as `ext4` and `/dev/sda1`.
 ///
-/// The path must exist when the check runs. Links are followed. The check is registered as `disk`, and runs every 60 s
-/// with a timeout of 5 s. A second one needs another name. Its details are `used_percent`, `total_bytes`, `used_bytes`,
-/// `available_bytes`, and, where inodes are limited, `inodes_used_percent`, `total_inodes` and `available_inodes`.
+/// The path must exist when the check runs. Links are followed. The check is registered as `disk`,
+/// and runs every 60 s with a timeout of 5 s. A second one needs another name. Its details are
+/// `used_percent`, `total_bytes`, `used_bytes`, `available_bytes`, and, where inodes are limited,
+/// `inodes_used_percent`, `total_inodes` and `available_inodes`.
 ///
 /// [`nodefs.inodesFree<5%`]: https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/#hard-eviction-thresholds
 ///
@@ -88,7 +92,8 @@ enum Access {
 }
 
 impl DiskCheck {
-    /// Creates a check of the file system that holds `path`. A relative path starts from the current working directory.
+    /// Creates a check of the file system that holds `path`. A relative path starts from the
+    /// current working directory.
     ///
     /// The path need not exist yet. Registration fails if it is empty or malformed.
     pub fn new(path: impl Into<PathBuf>) -> Self {
@@ -104,8 +109,8 @@ impl DiskCheck {
         }
     }
 
-    /// Sets the fractions of the disk space from which the check is degraded and unhealthy. The defaults are 0.85 and
-    /// 0.95. Lower them if the disk fills faster than an operator can react.
+    /// Sets the fractions of the disk space from which the check is degraded and unhealthy. The
+    /// defaults are 0.85 and 0.95. Lower them if the disk fills faster than an operator can react.
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
@@ -113,8 +118,8 @@ impl DiskCheck {
         self
     }
 
-    /// Sets the fractions of the inodes from which the check is degraded and unhealthy. The defaults are 0.9 and 0.95.
-    /// Inodes matter to a service that writes many small files.
+    /// Sets the fractions of the inodes from which the check is degraded and unhealthy. The
+    /// defaults are 0.9 and 0.95. Inodes matter to a service that writes many small files.
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn inode_limits(mut self, degraded: f64, unhealthy: f64) -> Self {
@@ -122,21 +127,24 @@ impl DiskCheck {
         self
     }
 
-    /// Turns off the limits on inodes. Use it for a file system that reports a wrong number of them.
+    /// Turns off the limits on inodes. Use it for a file system that reports a wrong number of
+    /// them.
     pub fn without_inodes(mut self) -> Self {
         self.inode_limits = None;
         self
     }
 
-    /// Makes the check unhealthy if the file system is read-only, even if it has been from the start. Use it for a
-    /// directory that the service writes to. On Linux, the service must also have permission to create files there.
+    /// Makes the check unhealthy if the file system is read-only, even if it has been from the
+    /// start. Use it for a directory that the service writes to. On Linux, the service must also
+    /// have permission to create files there.
     pub fn require_writable(mut self) -> Self {
         self.writes_required = true;
         self
     }
 
-    /// Makes the check unhealthy unless a file system is mounted at the path itself. Use it for a data volume: if the
-    /// volume is missing at startup, the check would otherwise measure the disk below it.
+    /// Makes the check unhealthy unless a file system is mounted at the path itself. Use it for a
+    /// data volume: if the volume is missing at startup, the check would otherwise measure the disk
+    /// below it.
     pub fn require_mount_point(mut self) -> Self {
         self.mount_point_required = true;
         self
@@ -235,7 +243,8 @@ impl DiskCheck {
     }
 }
 
-/// Whether writes are refused because the disk is full, and the `status` of its usage already reports that.
+/// Whether writes are refused because the disk is full, and the `status` of its usage already
+/// reports that.
 fn is_explained_by_usage(error: &io::Error, status: Status) -> bool {
     error.kind() == io::ErrorKind::StorageFull && status == Status::Unhealthy
 }

@@ -15,10 +15,12 @@ use crate::validation::{Validated, Validation, require};
 const NAME: &str = "memory";
 /// At 90 %, the `NodeMemoryHighUtilization` alert in node-exporter's mixin warns.
 const LIMITS: StatusLimits = StatusLimits::rising(0.9, 0.95);
-/// Shorter than that of the other system checks, because a leak can exhaust the memory within a minute.
+/// Shorter than that of the other system checks, because a leak can exhaust the memory within a
+/// minute.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// Checks how much of its available memory the service uses. Use it to act before the kernel kills the process.
+/// Checks how much of its available memory the service uses. Use it to act before the kernel kills
+/// the process.
 ///
 /// | constructor | compares | with |
 /// |---|---|---|
@@ -29,9 +31,10 @@ const INTERVAL: Duration = Duration::from_secs(5);
 ///
 /// The page cache does not count, because the kernel frees it when programs need memory.
 ///
-/// The check is degraded from 90 % used, and unhealthy from 95 %. The check is registered as `memory`, and runs every
-/// 5 s with a timeout of 60 s. A second one needs another name. Its details are `used_percent`, `used_bytes`,
-/// `limit_bytes`, and `limit_of`, which is `cgroup`, `machine` or `process`.
+/// The check is degraded from 90 % used, and unhealthy from 95 %. The check is registered as
+/// `memory`, and runs every 5 s with a timeout of 60 s. A second one needs another name. Its
+/// details are `used_percent`, `used_bytes`, `limit_bytes`, and `limit_of`, which is `cgroup`,
+/// `machine` or `process`.
 ///
 /// # Examples
 ///
@@ -64,37 +67,41 @@ impl Default for MemoryCheck {
 }
 
 impl MemoryCheck {
-    /// Creates a check of this process's cgroup (version 1 or 2), or of the machine if no cgroup has a limit.
+    /// Creates a check of this process's cgroup (version 1 or 2), or of the machine if no cgroup
+    /// has a limit.
     ///
-    /// All processes of the cgroup count, and so do files in a tmpfs such as `/dev/shm`. Swap does not count. Of
-    /// several nested cgroups, the check reports the one that is closest to its limit. `memory.high` is a limit too,
-    /// because the kernel throttles the processes there.
+    /// All processes of the cgroup count, and so do files in a tmpfs such as `/dev/shm`. Swap does
+    /// not count. Of several nested cgroups, the check reports the one that is closest to its
+    /// limit. `memory.high` is a limit too, because the kernel throttles the processes there.
     pub fn new() -> Self {
         Self::of(Scope::CgroupOrMachine)
     }
 
-    /// Creates a check of only the memory that a restart frees. Use it with a critical policy, because the memory of
-    /// other programs cannot make it fail. Register it with `.critical().probes(Probe::Health)`, so that the service
-    /// stays ready until its shutdown begins.
+    /// Creates a check of only the memory that a restart frees. Use it with a critical policy,
+    /// because the memory of other programs cannot make it fail. Register it with
+    /// `.critical().probes(Probe::Health)`, so that the service stays ready until its shutdown
+    /// begins.
     ///
-    /// It compares the process's own cgroup, which is its container or its systemd unit, with the limit of that
-    /// cgroup. Without such a limit, it compares this process with the machine's memory, and its message says so. A
-    /// limit on a parent cgroup, such as that of an ECS task, does not count: use [`of_process`](Self::of_process) there.
+    /// It compares the process's own cgroup, which is its container or its systemd unit, with the
+    /// limit of that cgroup. Without such a limit, it compares this process with the machine's
+    /// memory, and its message says so. A limit on a parent cgroup, such as that of an ECS task,
+    /// does not count: use [`of_process`](Self::of_process) there.
     ///
-    /// If the memory cannot be measured, for example because the process has no free file descriptor, the check is only
-    /// degraded.
+    /// If the memory cannot be measured, for example because the process has no free file
+    /// descriptor, the check is only degraded.
     pub fn of_container() -> Self {
         Self::of(Scope::Container)
     }
 
-    /// Creates a check of the whole machine's memory, even in a container. Use it where other programs compete with the
-    /// service for memory.
+    /// Creates a check of the whole machine's memory, even in a container. Use it where other
+    /// programs compete with the service for memory.
     pub fn of_machine() -> Self {
         Self::of(Scope::Machine)
     }
 
-    /// Creates a check of this process's memory alone. Use it to find leaks. On Linux, swapped memory counts, and
-    /// mapped files and shared memory do not. On other systems, all resident memory counts.
+    /// Creates a check of this process's memory alone. Use it to find leaks. On Linux, swapped
+    /// memory counts, and mapped files and shared memory do not. On other systems, all resident
+    /// memory counts.
     ///
     /// The limits are fractions of `limit_bytes`. Registration fails if that is 0.
     pub fn of_process(limit_bytes: u64) -> Self {
@@ -108,8 +115,9 @@ impl MemoryCheck {
         }
     }
 
-    /// Sets the fractions of the memory from which the check is degraded and unhealthy. The defaults are 0.9 and 0.95.
-    /// Lower them if the service allocates so fast that it would be killed between two runs.
+    /// Sets the fractions of the memory from which the check is degraded and unhealthy. The
+    /// defaults are 0.9 and 0.95. Lower them if the service allocates so fast that it would be
+    /// killed between two runs.
     ///
     /// Registration fails unless 0 < `degraded` ≤ `unhealthy` ≤ 1.
     pub fn limits(mut self, degraded: f64, unhealthy: f64) -> Self {
@@ -123,7 +131,8 @@ impl MemoryCheck {
         self.limits.validate("limits", FRACTIONS)
     }
 
-    /// Returns what was measured, its used bytes, and its limit. `root` is `/`, or a temporary directory in tests.
+    /// Returns what was measured, its used bytes, and its limit. `root` is `/`, or a temporary
+    /// directory in tests.
     fn measure(&self, root: &Path) -> io::Result<(&'static str, u64, u64)> {
         if let Scope::Process { limit_bytes } = self.scope {
             return Ok(("process", process::memory()?, limit_bytes));

@@ -23,8 +23,8 @@ impl Mount {
         })
     }
 
-    /// Whether a path that was on this mount and is on `now` has lost its file system. A mount point
-    /// below this one is a volume that was mounted later than the service started.
+    /// Whether a path that was on this mount and is on `now` has lost its file system. A mount
+    /// point below this one is a volume that was mounted later than the service started.
     pub(crate) fn is_replaced_by(&self, now: &Self) -> bool {
         if self.point == now.point {
             match (&self.file_system, &now.file_system) {

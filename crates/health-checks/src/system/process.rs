@@ -42,7 +42,8 @@ pub(super) fn cpu_time() -> io::Result<Duration> {
 
 /// The number of cores that the process may run on, as its cpuset and its affinity allow.
 pub(super) fn cores() -> io::Result<f64> {
-    // `available_parallelism` would round a quota of 1.5 cores down to 1, and reads only the calling thread's affinity.
+    // `available_parallelism` would round a quota of 1.5 cores down to 1, and reads only the
+    // calling thread's affinity.
     #[cfg(target_os = "linux")]
     if let cores @ 1.. = cores_of(threads()) {
         return Ok(f64::from(cores));
@@ -58,7 +59,8 @@ fn threads() -> impl Iterator<Item = Pid> {
     entries.filter_map(|entry| Pid::from_raw(entry.ok()?.file_name().to_str()?.parse().ok()?))
 }
 
-/// The number of cores that any of `threads` may run on. A service may pin each thread to a different core.
+/// The number of cores that any of `threads` may run on. A service may pin each thread to a
+/// different core.
 #[cfg(target_os = "linux")]
 fn cores_of(threads: impl IntoIterator<Item = Pid>) -> u32 {
     let mut cores = CpuSet::new();

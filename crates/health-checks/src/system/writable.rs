@@ -15,10 +15,10 @@ use super::mountinfo::{self, MountInfo};
 /// Why the file system that holds `path` refuses writes; `None` if it accepts them, or if that is
 /// not known. May block for as long as the file system takes to answer.
 ///
-/// The mount flags are not enough: since Linux 6.12, ext4 refuses all writes after an error
-/// while its flags still say that it is writable, and so does the root of a container on such a
-/// disk. So a temporary file without a name is created too, or a directory where the file system has
-/// no such files. If the service has no permission for that, the mount options may show the error.
+/// The mount flags are not enough: since Linux 6.12, ext4 refuses all writes after an error while
+/// its flags still say that it is writable, and so does the root of a container on such a disk. So
+/// a temporary file without a name is created too, or a directory where the file system has no such
+/// files. If the service has no permission for that, the mount options may show the error.
 ///
 /// A missing permission counts only if writes are `required`.
 #[cfg(unix)]

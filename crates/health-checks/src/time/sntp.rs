@@ -1,7 +1,7 @@
 //! Queries an NTP server by SNTP (RFC 4330, RFC 5905).
 //!
-//! The packet is written and read here because the crates that do it, `rsntp` 4.1 and `sntpc` 0.11, accept the
-//! first datagram that arrives. So any host could answer instead of the server.
+//! The packet is written and read here because the crates that do it, `rsntp` 4.1 and `sntpc` 0.11,
+//! accept the first datagram that arrives. So any host could answer instead of the server.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -141,8 +141,8 @@ async fn connect(address: SocketAddr) -> io::Result<UdpSocket> {
     Ok(socket)
 }
 
-/// Seconds since 1900 in 32.32 fixed point. The value wraps in 2036, so timestamps are compared by their
-/// difference.
+/// Seconds since 1900 in 32.32 fixed point. The value wraps in 2036, so timestamps are compared by
+/// their difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Timestamp(u64);
 

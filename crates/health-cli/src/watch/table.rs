@@ -101,8 +101,8 @@ impl Table {
         Self(vec![Vec::new(); nodes])
     }
 
-    /// Replaces the rows of a node. Returns a line for each row whose status changed, and for each new row
-    /// that is shown.
+    /// Replaces the rows of a node. Returns a line for each row whose status changed, and for each
+    /// new row that is shown.
     pub(super) fn update(
         &mut self,
         node: usize,
@@ -133,8 +133,8 @@ impl Table {
         changes
     }
 
-    /// Returns the lines for a screen of this size. A `*` marks recent changes. If not all lines fit, failing
-    /// nodes come first.
+    /// Returns the lines for a screen of this size. A `*` marks recent changes. If not all lines
+    /// fit, failing nodes come first.
     pub(super) fn draw(
         &self,
         (columns, height): (usize, usize),

@@ -1,7 +1,7 @@
 //! The audit log as an HMAC chain, in segments of a fixed length. Pure.
 //!
-//! The newest segment determines which older ones must exist. So retention is not mistaken for a removed beginning,
-//! and cannot hide one.
+//! The newest segment determines which older ones must exist. So retention is not mistaken for a
+//! removed beginning, and cannot hide one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,7 +79,8 @@ impl AuditKey {
 
         let number = entry.number;
         let previous = &entry.previous;
-        // An array, because the order of an object's fields depends on the features of `serde_json`.
+        // An array, because the order of an object's fields depends on the features of
+        // `serde_json`.
         let summary = [&summary.action, &summary.subject, &summary.outcome];
         let signed = json!([
             number, previous, id, unix_ms, member, who, what, result, summary
@@ -118,7 +119,8 @@ pub(super) fn retained(segments: &Segments) -> impl Iterator<Item = &Entry> {
     retained.flat_map(|(_, entries)| entries)
 }
 
-/// Appends as many of `actions` as fit into one segment, and returns its number. A damaged log is continued.
+/// Appends as many of `actions` as fit into one segment, and returns its number. A damaged log is
+/// continued.
 pub(super) fn append(
     segments: &mut Segments,
     actions: impl IntoIterator<Item = Action>,
@@ -145,8 +147,8 @@ pub(super) fn append(
     segment
 }
 
-/// Returns the retained entries if all are intact and they contain the `heads`. Otherwise names the first damaged
-/// entry, and the entries that none of the `keys` can verify.
+/// Returns the retained entries if all are intact and they contain the `heads`. Otherwise names the
+/// first damaged entry, and the entries that none of the `keys` can verify.
 pub(super) fn verify<'a>(
     segments: &'a Segments,
     keys: &[AuditKey],
@@ -199,7 +201,8 @@ fn verify_chain(segments: &Segments, keys: &[AuditKey]) -> Result<(), String> {
     Ok(())
 }
 
-/// Describes the entries with an unknown key. They are never intact: an attacker can change the name of a key too.
+/// Describes the entries with an unknown key. They are never intact: an attacker can change the
+/// name of a key too.
 fn describe_unverifiable(entries: &[&Entry], keys: &[AuditKey]) -> Option<String> {
     let unknown: Vec<_> = entries
         .iter()
@@ -218,8 +221,8 @@ fn describe_unverifiable(entries: &[&Entry], keys: &[AuditKey]) -> Option<String
     ))
 }
 
-/// Checks that `entries` contain all `heads`, except those that have expired. The latest head alone proves nothing,
-/// because members continue a log whose end was cut off, and log the new heads too.
+/// Checks that `entries` contain all `heads`, except those that have expired. The latest head alone
+/// proves nothing, because members continue a log whose end was cut off, and log the new heads too.
 fn verify_heads(entries: &[&Entry], heads: &str) -> Result<(), String> {
     let first = entries.first().map_or(1, |first| first.number);
     let next = entries.last().map_or(1, |last| last.number + 1);

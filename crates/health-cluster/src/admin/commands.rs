@@ -1,4 +1,5 @@
-//! The commands of a cluster: each changes the desired state, and waits until heartbeats show the effect.
+//! The commands of a cluster: each changes the desired state, and waits until heartbeats show the
+//! effect.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -194,8 +195,9 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
     }
 }
 
-/// Applies `edit` to the desired state by compare-and-set, and announces the result. `edit` gets the members, and
-/// returns the reason to refuse the command. It runs again after a conflict or a lost response.
+/// Applies `edit` to the desired state by compare-and-set, and announces the result. `edit` gets
+/// the members, and returns the reason to refuse the command. It runs again after a conflict or a
+/// lost response.
 async fn change(
     shared: &Shared,
     edit: impl Fn(&mut DesiredState, &[Member]) -> Result<(), String>,
@@ -213,8 +215,8 @@ async fn change(
     }
 }
 
-/// Makes one attempt of a [`change`], and returns `None` if it must be repeated. `may_be_stored` stays set after a
-/// write whose result is unknown, even if the attempt is cancelled.
+/// Makes one attempt of a [`change`], and returns `None` if it must be repeated. `may_be_stored`
+/// stays set after a write whose result is unknown, even if the attempt is cancelled.
 async fn try_change(
     shared: &Shared,
     edit: &impl Fn(&mut DesiredState, &[Member]) -> Result<(), String>,
@@ -245,8 +247,9 @@ async fn try_change(
     }
 }
 
-/// Reads the store, because the member list may not show the effect of the latest command yet. A member is ready only
-/// if it is known to run. This member counts with its current state, which may be newer than its heartbeat.
+/// Reads the store, because the member list may not show the effect of the latest command yet. A
+/// member is ready only if it is known to run. This member counts with its current state, which may
+/// be newer than its heartbeat.
 async fn read_members(shared: &Shared) -> Result<Vec<Member>, String> {
     let heartbeats = store(shared).list(keys::MEMBERS).await;
     let heartbeats: Vec<Heartbeat> = heartbeats.map_err(store_failed)?;
@@ -264,8 +267,8 @@ async fn read_members(shared: &Shared) -> Result<Vec<Member>, String> {
     Ok(others.chain([me]).collect())
 }
 
-/// Waits until a heartbeat of `name` confirms this `version` of its maintenance or a later one, and adds that heartbeat
-/// to the member list.
+/// Waits until a heartbeat of `name` confirms this `version` of its maintenance or a later one, and
+/// adds that heartbeat to the member list.
 async fn wait_for_heartbeat(shared: &Shared, name: &str, version: u64) -> Option<Heartbeat> {
     let prefix = format!("{}{name}/", keys::MEMBERS);
     let heartbeat = poll(shared, || async {
@@ -281,8 +284,8 @@ async fn wait_for_heartbeat(shared: &Shared, name: &str, version: u64) -> Option
     Some(heartbeat)
 }
 
-/// Repeats `attempt` until it has a result, for as long as an announcement can take. In a large cluster that passes
-/// through the leader's summary and lease.
+/// Repeats `attempt` until it has a result, for as long as an announcement can take. In a large
+/// cluster that passes through the leader's summary and lease.
 async fn poll<T, F: Future<Output = Option<T>>>(
     shared: &Shared,
     attempt: impl Fn() -> F,

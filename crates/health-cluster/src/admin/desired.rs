@@ -1,4 +1,5 @@
-//! The state that operators have asked for: maintenance by member name, and the end of a leader's term. Pure.
+//! The state that operators have asked for: maintenance by member name, and the end of a leader's
+//! term. Pure.
 //!
 //! All of it is in one record, so compare-and-set serializes the operators' commands.
 
@@ -23,12 +24,13 @@ pub(crate) struct DesiredState {
     unknown: Map<String, Value>,
 }
 
-/// Whether a member is in maintenance. The end of a maintenance is a setting too, so a lost record ends none.
+/// Whether a member is in maintenance. The end of a maintenance is a setting too, so a lost record
+/// ends none.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Maintenance {
-    /// Orders the settings of one member. It follows Unix time in milliseconds, which orders a setting that was made
-    /// without the store.
+    /// Orders the settings of one member. It follows Unix time in milliseconds, which orders a
+    /// setting that was made without the store.
     pub(super) version: u64,
     /// `None` if the member is in service.
     pub(super) reason: Option<String>,
@@ -67,7 +69,8 @@ impl DesiredState {
         self.maintenance.get(name).cloned().unwrap_or_default()
     }
 
-    /// Whether a ready member remains without `name`. The `live` members must have been read after this record.
+    /// Whether a ready member remains without `name`. The `live` members must have been read after
+    /// this record.
     pub(super) fn has_substitute(&self, name: &str, live: &[Member]) -> bool {
         live.iter().any(|member| {
             member.ready && member.id != name && !self.maintenance_of(&member.id).is_on()

@@ -1,4 +1,5 @@
-//! Applies the desired state to this member, and stores the maintenance that was set without the store.
+//! Applies the desired state to this member, and stores the maintenance that was set without the
+//! store.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,14 +20,15 @@ use crate::store::{StoreError, keys};
 const JOIN_CHECK: &str = "cluster-join";
 /// How long a member that joins waits for the store.
 const JOIN_INTERVALS: u32 = 5;
-/// How often the leader and the members in maintenance read the record without an announcement. The sender of a
-/// command may have crashed, or the store may have lost the record.
+/// How often the leader and the members in maintenance read the record without an announcement. The
+/// sender of a command may have crashed, or the store may have lost the record.
 const POLL_INTERVALS: u32 = 10;
-/// The setting of a member is removed when the member has been gone for this long, unless it has a later end.
+/// The setting of a member is removed when the member has been gone for this long, unless it has a
+/// later end.
 const EXPIRY: Duration = Duration::from_secs(60 * 60);
 
-/// Applies the stored maintenance to a node that joins. The node is not ready until that is done, or the store has
-/// failed for some intervals.
+/// Applies the stored maintenance to a node that joins. The node is not ready until that is done,
+/// or the store has failed for some intervals.
 pub(crate) async fn restore(shared: &Shared, health: &Health) -> Result<(), Error> {
     let _reporter =
         health.register_reporter(forbid_restart(ReporterSpec::new(JOIN_CHECK).critical()))?;
@@ -107,7 +109,8 @@ pub(super) fn announced(shared: &Shared) -> u64 {
     revisions.max().unwrap_or_default()
 }
 
-/// Merges this member's setting with the stored one, and removes the `expired` settings, by name and version.
+/// Merges this member's setting with the stored one, and removes the `expired` settings, by name
+/// and version.
 pub(super) async fn synchronize(
     shared: &Shared,
     expired: &[(String, u64)],
@@ -133,7 +136,8 @@ pub(super) async fn synchronize(
     Ok(desired)
 }
 
-/// Acts on a record that was read after the `announced` revision, and announces the record to the other members.
+/// Acts on a record that was read after the `announced` revision, and announces the record to the
+/// other members.
 pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
     let stored = desired.maintenance_of(&shared.me.name);
     let mut applied = shared.admin.applied();
@@ -154,7 +158,8 @@ pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
     }
 }
 
-/// Changes the maintenance of this member without the store, and returns the version of the setting.
+/// Changes the maintenance of this member without the store, and returns the version of the
+/// setting.
 pub(super) fn force(shared: &Shared, reason: Option<String>, for_ms: Option<u64>) -> u64 {
     let mut applied = shared.admin.applied();
     let setting = applied

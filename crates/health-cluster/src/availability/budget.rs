@@ -1,7 +1,7 @@
 //! Decides whether a failing critical check makes this member unready. Pure.
 //!
-//! A member publishes its failure first, and reads the others afterwards. So of several members that fail, the last
-//! one to decide sees them all.
+//! A member publishes its failure first, and reads the others afterwards. So of several members
+//! that fail, the last one to decide sees them all.
 
 use health_core::CheckStatus;
 use health_core::model::{Budget, KeptReady};
@@ -21,7 +21,8 @@ pub(crate) struct Failure<'a> {
 }
 
 impl Failure<'_> {
-    /// Why the member stays ready, or `None` if it is unready. Without a `source` the member sees no other one.
+    /// Why the member stays ready, or `None` if it is unready. Without a `source` the member sees
+    /// no other one.
     pub(crate) fn decide(
         &self,
         source: Option<Source>,
@@ -37,7 +38,8 @@ impl Failure<'_> {
         if !self.has_passed {
             return None;
         }
-        // Peers that restart are no evidence of a shared outage. Without the store, their successors stay unseen.
+        // Peers that restart are no evidence of a shared outage. Without the store, their
+        // successors stay unseen.
         if !self.is_ready() && others.iter().any(is_restarting) && !self.is_shared(others) {
             return None;
         }
@@ -79,8 +81,8 @@ impl Failure<'_> {
             .any(|other| !is_stopping(other) && other.member.fails(self.check))
     }
 
-    /// Whether the state of `other` is recent enough. Becoming unready needs a fresh heartbeat, whereas staying unready
-    /// only needs a member that is not silent.
+    /// Whether the state of `other` is recent enough. Becoming unready needs a fresh heartbeat,
+    /// whereas staying unready only needs a member that is not silent.
     fn sees(&self, other: &Observed<'_>) -> bool {
         if self.is_ready() {
             other.is_fresh

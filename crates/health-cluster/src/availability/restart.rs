@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::membership::member::{Fitness, Member};
 use crate::membership::member_list::Observed;
 
-/// A reservation expires after 5 minutes, so that a restart that does not help cannot block the other members.
+/// A reservation expires after 5 minutes, so that a restart that does not help cannot block the
+/// other members.
 const EXPIRY_MS: u64 = 300_000;
 
 /// The members that restart, by name.
@@ -102,7 +103,8 @@ impl Restarts {
 }
 
 impl RestartRequest<'_> {
-    /// Decides while the store is down. The members cannot agree on a list, so they restart in order of their names.
+    /// Decides while the store is down. The members cannot agree on a list, so they restart in
+    /// order of their names.
     pub(crate) fn decide_without_store(&self, others: &[Observed<'_>]) -> Result<(), String> {
         let mut restarting = 0;
         for other in others {

@@ -1,4 +1,5 @@
-//! The bake period of a version, which operators request with `--watch`. Decides whether the members fail. Pure.
+//! The bake period of a version, which operators request with `--watch`. Decides whether the
+//! members fail. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,17 +62,19 @@ impl BakePeriod {
         }
     }
 
-    /// The failure that exceeds the threshold before the change, so that the period could not judge the change.
+    /// The failure that exceeds the threshold before the change, so that the period could not judge
+    /// the change.
     pub(super) fn existing_failure(&self, users: &[Process]) -> Option<String> {
         let started = self.clone().start(users, 0);
         started.failure(users, Liveness::Silent)
     }
 
-    /// Why the version must be rolled back. A process counts as crashed from the liveness `crashed_from` on.
+    /// Why the version must be rolled back. A process counts as crashed from the liveness
+    /// `crashed_from` on.
     ///
-    /// A process that shuts down says so, or deletes its heartbeat. One that crashes, or shuts down after a failure,
-    /// leaves its heartbeat behind, and the leader keeps it during a watch.
-    /// So a restart hides no crash, and a deployment is not mistaken for one.
+    /// A process that shuts down says so, or deletes its heartbeat. One that crashes, or shuts down
+    /// after a failure, leaves its heartbeat behind, and the leader keeps it during a watch. So a
+    /// restart hides no crash, and a deployment is not mistaken for one.
     pub(super) fn failure(&self, users: &[Process], crashed_from: Liveness) -> Option<String> {
         let mut live = Vec::new();
         let mut crashed = Vec::new();

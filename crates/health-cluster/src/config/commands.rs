@@ -249,7 +249,8 @@ async fn open<'a>(
     Ok((records, records.read().await.map_err(store_unavailable)?.1))
 }
 
-/// Proposes a change, and waits for the decision and its effect. If this is cancelled, the leader still decides.
+/// Proposes a change, and waits for the decision and its effect. If this is cancelled, the leader
+/// still decides.
 async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<Value, String> {
     let shared = records.shared;
     let timings = records.shared.timings;
@@ -295,7 +296,8 @@ async fn change(records: DocumentRecords<'_>, mut proposal: Proposal) -> Result<
     }))
 }
 
-/// Writes or withdraws the proposal, and returns its outcome once it has one. Safe to repeat after a lost response.
+/// Writes or withdraws the proposal, and returns its outcome once it has one. Safe to repeat after
+/// a lost response.
 async fn advance(
     records: DocumentRecords<'_>,
     proposal: &Proposal,

@@ -12,7 +12,8 @@ use crate::membership::member_list::Source;
 use crate::shared::Shared;
 use crate::store::StoreError;
 
-/// After an outage of the store, checks of the same database have this long to recover before a watch counts them.
+/// After an outage of the store, checks of the same database have this long to recover before a
+/// watch counts them.
 const RECOVERY: Duration = Duration::from_secs(30);
 
 /// Runs after each exchange of heartbeats.
@@ -127,7 +128,8 @@ impl Coordinator {
         Ok(())
     }
 
-    /// A recovery is not extended by further failures, because the watched version may be what overloads the store.
+    /// A recovery is not extended by further failures, because the watched version may be what
+    /// overloads the store.
     fn track_recovery(&mut self, is_watched: bool, has_store: bool, now: Duration) {
         let has_returned = std::mem::replace(&mut self.has_lost_store, !has_store) && has_store;
         let is_new_outage = self.recovers_until.is_none_or(|end| now > end + RECOVERY);

@@ -1,10 +1,10 @@
 //! The record of a document, and its two-phase commit: a pure state machine.
 //!
-//! Any member proposes, the users of the document vote, and the leader decides. Each step is one compare-and-set of
-//! the record, so a new leader continues where the old one stopped.
+//! Any member proposes, the users of the document vote, and the leader decides. Each step is one
+//! compare-and-set of the record, so a new leader continues where the old one stopped.
 //!
-//! A member writes back the fields that only a later release knows. The records contain no enums and no tuples, because
-//! a later release could not extend those.
+//! A member writes back the fields that only a later release knows. The records contain no enums
+//! and no tuples, because a later release could not extend those.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -44,7 +44,8 @@ pub(crate) struct Document {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct DocumentVersion {
     pub(crate) version: u64,
-    /// `null` stands for the default of each member. The field is required, so that its absence cannot select that.
+    /// `null` stands for the default of each member. The field is required, so that its absence
+    /// cannot select that.
     #[serde(deserialize_with = "Option::deserialize")]
     pub(crate) content: Option<Box<RawValue>>,
     #[serde(default)]
@@ -96,7 +97,8 @@ pub(super) struct Evidence<'a> {
     pub(super) users: &'a [Process],
     pub(super) unix_ms: u64,
     pub(super) is_vote_over: bool,
-    /// How long this member has known the active version. It ends a watch even if the wall clock is behind.
+    /// How long this member has known the active version. It ends a watch even if the wall clock is
+    /// behind.
     pub(super) active_for: Duration,
     /// Whether failures may stem from a recent outage of the store.
     pub(super) is_recovering: bool,
@@ -260,7 +262,8 @@ impl Document {
             ..Outcome::default()
         });
 
-        // Aborted proposals must not displace the outcome that will hold the verdict of the active version.
+        // Aborted proposals must not displace the outcome that will hold the verdict of the active
+        // version.
         let active = Some(self.active.version);
         if self.outcomes.len() > MAX_OUTCOMES
             && let Some(oldest) = self

@@ -57,7 +57,8 @@ impl DocumentRecords<'_> {
         self.shared.context.wake_heartbeats.notify_one();
     }
 
-    /// Reads the record. If the store has lost the latest state, this member restores it from its cache.
+    /// Reads the record. If the store has lost the latest state, this member restores it from its
+    /// cache.
     pub(super) async fn read(self) -> Result<(Option<Version>, Document), StoreError> {
         let cached = self.cached().unwrap_or_default();
         let (version, stored) = self.store().load(&self.key()).await?;

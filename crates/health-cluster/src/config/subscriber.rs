@@ -1,4 +1,5 @@
-//! The task of a member that uses a document: it votes on proposals, and applies the active version.
+//! The task of a member that uses a document: it votes on proposals, and applies the active
+//! version.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +27,8 @@ fn check_name(document: &str) -> String {
     format!("{CONFIG_CHECK}{document}")
 }
 
-/// Identifies a version. Its number alone may repeat if the store loses its records during a partition.
+/// Identifies a version. Its number alone may repeat if the store loses its records during a
+/// partition.
 type VersionId = (u64, u64);
 
 pub(crate) struct Subscriber<T> {
@@ -55,7 +57,8 @@ impl<T> Subscriber<T> {
 }
 
 impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
-    /// Registers the check of the document called `name`, and applies the active version if it can be read.
+    /// Registers the check of the document called `name`, and applies the active version if it can
+    /// be read.
     pub(crate) async fn register(
         cluster: &Cluster,
         name: &str,
@@ -125,8 +128,9 @@ impl<T: Default + DeserializeOwned + Send + Sync + 'static> Subscriber<T> {
         }
     }
 
-    /// If a watched version crashed each process at its start, no leader would live long enough to roll it back. So a
-    /// new process first waits until it sees the others run. It also waits while they restore a lost version.
+    /// If a watched version crashed each process at its start, no leader would live long enough to
+    /// roll it back. So a new process first waits until it sees the others run. It also waits while
+    /// they restore a lost version.
     fn may_start_with(&self, document: &Document) -> bool {
         // One slow heartbeat at the start is no outage.
         let failure = self.shared.lock().store_failure.clone();

@@ -16,7 +16,8 @@ const MAX_THREADS: usize = 8;
 
 type Validate<T> = dyn Fn(&T) -> Result<(), String> + Send + Sync;
 
-/// Starts a call that may block. The simulation runs it in place, because a thread would make a run irreproducible.
+/// Starts a call that may block. The simulation runs it in place, because a thread would make a run
+/// irreproducible.
 pub(crate) type Spawn = fn(Box<dyn FnOnce() + Send>) -> io::Result<()>;
 
 pub(super) fn on_thread(call: Box<dyn FnOnce() + Send>) -> io::Result<()> {

@@ -35,7 +35,8 @@ struct BudgetedCheck {
 }
 
 impl BudgetedCheck {
-    /// Whether `decision` would make the member unready for a result from a shared outage that has ended.
+    /// Whether `decision` would make the member unready for a result from a shared outage that has
+    /// ended.
     fn needs_new_result(&mut self, check: &CheckState, decision: Option<KeptReady>) -> bool {
         let was_kept = check
             .kept_ready()
@@ -66,7 +67,8 @@ impl<'a> Budgets<'a> {
         self.needs_read.swap(false, Ordering::Relaxed)
     }
 
-    /// Marks each passing check as undecided, so that its failure cannot make the node unready before a decision.
+    /// Marks each passing check as undecided, so that its failure cannot make the node unready
+    /// before a decision.
     pub(super) fn arm(&self) {
         let Some(health) = self.shared.health.upgrade() else {
             return;
@@ -87,7 +89,8 @@ impl<'a> Budgets<'a> {
         }
     }
 
-    /// Decides on each failing check. This member has published `me`, and then read the others from `source`.
+    /// Decides on each failing check. This member has published `me`, and then read the others from
+    /// `source`.
     pub(super) fn apply(&self, me: &Member, source: Option<Source>) {
         let Some(health) = self.shared.health.upgrade() else {
             return;

@@ -62,14 +62,16 @@ struct Campaign<'a, M> {
 }
 
 impl<M: Callbacks> Campaign<'_, M> {
-    /// Watches the lease, and takes it when it is vacant. Returns when this member leads, or is asked to stop.
+    /// Watches the lease, and takes it when it is vacant. Returns when this member leads, or is
+    /// asked to stop.
     async fn acquire(&mut self) {
         while !self.leads() && self.wait_unless(self.terms.stop_pending()).await {
             self.advance(ElectionEvent::Due).await;
         }
     }
 
-    /// Renews the lease until it is lost, this member is asked to stop, or another member is fitter.
+    /// Renews the lease until it is lost, this member is asked to stop, or another member is
+    /// fitter.
     async fn lead(&mut self) {
         while self.leads() && self.wait_unless(self.terms.stop_pending()).await {
             if self.leads()
@@ -83,7 +85,8 @@ impl<M: Callbacks> Campaign<'_, M> {
         }
     }
 
-    /// Asks the jobs to stop, and renews the lease until they have returned. A lost lease drops them instead.
+    /// Asks the jobs to stop, and renews the lease until they have returned. A lost lease drops
+    /// them instead.
     async fn stop_jobs(&mut self) {
         let Some(epoch) = self.epoch() else {
             return;
@@ -159,7 +162,8 @@ impl<M: Callbacks> Campaign<'_, M> {
             self.publish(now);
 
             let term = self.election.term(now);
-            // A leader must have time left for a retry. Other members can wait longer for a slow store.
+            // A leader must have time left for a retry. Other members can wait longer for a slow
+            // store.
             let limit = term.map_or(lease / 2, |term| {
                 term.until.saturating_sub(now).min(lease / 4)
             });

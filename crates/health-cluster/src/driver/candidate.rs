@@ -1,4 +1,5 @@
-//! This member as a candidate: tells the election how fit the member is, and tells the member who leads.
+//! This member as a candidate: tells the election how fit the member is, and tells the member who
+//! leads.
 
 use std::time::Duration;
 
@@ -76,8 +77,8 @@ impl Callbacks for Candidate<'_> {
         }
     }
 
-    /// A failing check must last for a lease, because a handover interrupts the jobs. Maintenance, and a member with
-    /// more jobs, are reasons at once.
+    /// A failing check must last for a lease, because a handover interrupts the jobs. Maintenance,
+    /// and a member with more jobs, are reasons at once.
     fn handover_cause(&mut self) -> Option<StopCause> {
         let now = self.shared.clock.now();
         self.compare(now);
@@ -88,14 +89,16 @@ impl Callbacks for Candidate<'_> {
         (now >= since + self.shared.timings.lease).then_some(StopCause::Failure)
     }
 
-    /// The first candidates take turns to read often, so that one of them takes over at once after a handover.
+    /// The first candidates take turns to read often, so that one of them takes over at once after
+    /// a handover.
     fn pause(&self, pause: Duration) -> Duration {
         let shared = self.shared;
         let state = shared.lock();
         let Some(leader) = state.leader_id().filter(|leader| **leader != shared.me) else {
             return pause;
         };
-        // The lease names the latest summary, so a long lease must not delay the news of other members.
+        // The lease names the latest summary, so a long lease must not delay the news of other
+        // members.
         let pause = pause.min(shared.timings.interval * 3 / 4);
         if self.fitness == Fitness::Unready {
             return pause;
@@ -157,8 +160,8 @@ impl Callbacks for Candidate<'_> {
     }
 }
 
-/// The fitness of this member. A failure counts only after the budget has decided on it, so that the start of a
-/// shared outage moves no leader.
+/// The fitness of this member. A failure counts only after the budget has decided on it, so that
+/// the start of a shared outage moves no leader.
 fn fitness(shared: &Shared) -> Fitness {
     let Some(health) = shared.health.upgrade() else {
         return Fitness::Ready;
@@ -172,7 +175,8 @@ fn fitness(shared: &Shared) -> Fitness {
     }
 }
 
-/// The time until the next slot of the candidate with this `rank`. Clocks that disagree only make the turns uneven.
+/// The time until the next slot of the candidate with this `rank`. Clocks that disagree only make
+/// the turns uneven.
 fn next_turn(rank: usize, candidates: usize, slot: Duration, unix_ms: u64) -> Option<Duration> {
     let slot_ms = millis(slot).clamp(1, u32::MAX.into());
     let period = slot_ms * candidates.min(SUCCESSORS) as u64;

@@ -56,7 +56,8 @@ impl<'a> ClusterCheck<'a> {
 
         let mut faults = state.incidents.faults.iter();
         if self.shared.requires_quorum && faults.any(|fault| fault.check == Incident::QUORUM) {
-            // No leader will come to end the failure. The heartbeats still report a store that is down.
+            // No leader will come to end the failure. The heartbeats still report a store that is
+            // down.
             self.failure = None;
         }
 
@@ -102,7 +103,8 @@ impl<'a> ClusterCheck<'a> {
             .map(|fault| format!("this member {} ({})", fault.message, fault.check))
             .collect();
 
-        // A lost lease is waited out for one period, and members that defer to others wait up to three more.
+        // A lost lease is waited out for one period, and members that defer to others wait up to
+        // three more.
         if now > self.leader_known_at + self.shared.timings.lease * 4 {
             let problem = "there is no leader, although the store is available";
             problems.insert(0, problem.to_owned());

@@ -13,7 +13,8 @@ use crate::store::{StoreError, keys};
 impl Guard for Shared {
     async fn permit(&self, failure: &CriticalFailure) -> Result<(), Veto> {
         let check = self.context.check_state(&failure.check);
-        // This check has kept the member out of service from its start, so a restart costs the cluster nothing.
+        // This check has kept the member out of service from its start, so a restart costs the
+        // cluster nothing.
         if check.as_ref().is_some_and(|check| {
             is_critical(check) && check.last_success().is_none() && check.kept_ready().is_none()
         }) {

@@ -1,7 +1,8 @@
 //! Writes this member's heartbeat to the store, and reads those of the others.
 //!
-//! In a large cluster only the leader reads all heartbeats. It publishes a summary, and names the summary's revision
-//! in its lease. The others fetch the summary when that revision changes, and trust it while the lease is valid.
+//! In a large cluster only the leader reads all heartbeats. It publishes a summary, and names the
+//! summary's revision in its lease. The others fetch the summary when that revision changes, and
+//! trust it while the lease is valid.
 
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ use crate::membership::member_list::{Source, SummaryEntry};
 use crate::shared::Shared;
 use crate::store::{StoreError, Version, keys};
 
-/// Smaller clusters have no summary: reading all heartbeats costs little there, and is sooner up to date.
+/// Smaller clusters have no summary: reading all heartbeats costs little there, and is sooner up to
+/// date.
 const MIN_SUMMARY_MEMBERS: usize = 8;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -27,7 +29,8 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    /// Whether this is the summary with this `revision` of the leader of `epoch`, or a later one of that leader.
+    /// Whether this is the summary with this `revision` of the leader of `epoch`, or a later one of
+    /// that leader.
     fn covers(&self, epoch: u64, revision: u64) -> bool {
         self.epoch == epoch && self.revision >= revision
     }
@@ -39,16 +42,19 @@ pub(crate) struct Heartbeats {
     version: Option<Version>,
     /// The summary that was last read or written.
     summary: Summary,
-    /// The epoch and the beat of the first lease that this member saw. Its leader may have been dead for long.
+    /// The epoch and the beat of the first lease that this member saw. Its leader may have been
+    /// dead for long.
     first_lease: Option<(u64, u64)>,
     /// The exchanges since this member wrote the summary.
     summary_age: usize,
-    /// After the store has lost its records, the other members have until then to write theirs again.
+    /// After the store has lost its records, the other members have until then to write theirs
+    /// again.
     incomplete_until: Duration,
 }
 
 impl Heartbeats {
-    /// Returns what this member has published, and where it then read the others. `reads_all` bypasses the summary.
+    /// Returns what this member has published, and where it then read the others. `reads_all`
+    /// bypasses the summary.
     pub(crate) async fn exchange(
         &mut self,
         shared: &Shared,
@@ -171,8 +177,8 @@ impl Heartbeats {
         self.summary.covers(lease_record.epoch, revision)
     }
 
-    /// Writes the summary if it has changed, and returns its epoch and revision. Without a summary the others read all
-    /// heartbeats.
+    /// Writes the summary if it has changed, and returns its epoch and revision. Without a summary
+    /// the others read all heartbeats.
     async fn summarize(
         &mut self,
         shared: &Shared,

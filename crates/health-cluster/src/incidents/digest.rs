@@ -1,7 +1,7 @@
 //! Compares the members' digests of the application state. Pure.
 //!
-//! Members are rarely at the same height. So each member also publishes checkpoints at exponentially growing
-//! distances, and any two members share one near the lower of their heights.
+//! Members are rarely at the same height. So each member also publishes checkpoints at
+//! exponentially growing distances, and any two members share one near the lower of their heights.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,7 +68,8 @@ impl DigestHistory {
     }
 }
 
-/// Adds a digest to the `checkpoints` of a `level` if it is the first in its span, and keeps the last two.
+/// Adds a digest to the `checkpoints` of a `level` if it is the first in its span, and keeps the
+/// last two.
 fn add_checkpoint(checkpoints: &mut Digests, level: usize, height: u64, hash: u64) {
     checkpoints.split_off(&height);
     let shift = level * 3;
@@ -85,7 +86,8 @@ fn add_checkpoint(checkpoints: &mut Digests, level: usize, height: u64, hash: u6
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Divergence {
     pub(crate) height: u64,
-    /// The members that differ from the majority at that height; all of them if there is no majority.
+    /// The members that differ from the majority at that height; all of them if there is no
+    /// majority.
     pub(crate) members: BTreeSet<String>,
 }
 
@@ -123,7 +125,8 @@ pub(crate) fn compare(members: &[(&str, &Digests)]) -> Option<Divergence> {
         .map(|(_, divergence)| divergence)
 }
 
-/// The members that still differ from a member of the majority, or from any member if there is no majority.
+/// The members that still differ from a member of the majority, or from any member if there is no
+/// majority.
 fn outliers(samples: &[Sample<'_>]) -> BTreeSet<String> {
     let majority = majority_hash(samples);
     let mut outliers = BTreeSet::new();
@@ -152,7 +155,8 @@ fn majority_hash(samples: &[Sample<'_>]) -> Option<u64> {
         .map(|(hash, _)| hash)
 }
 
-/// Compares the greatest common height, because a member that was repaired keeps its old checkpoints.
+/// Compares the greatest common height, because a member that was repaired keeps its old
+/// checkpoints.
 fn still_differ(ours: &Digests, theirs: &Digests) -> bool {
     ours.iter()
         .rev()

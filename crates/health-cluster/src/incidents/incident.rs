@@ -1,4 +1,5 @@
-//! Recognizes that one check fails on several members: one incident instead of an alert for each. Pure.
+//! Recognizes that one check fails on several members: one incident instead of an alert for each.
+//! Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -12,8 +13,8 @@ const MIN_MEMBERS: usize = 2;
 
 /// A check that fails on several members, or a fault of the cluster itself.
 ///
-/// [`ClusterState::incidents`](crate::ClusterState::incidents) lists the open incidents. Each ends by itself when its
-/// cause is gone.
+/// [`ClusterState::incidents`](crate::ClusterState::incidents) lists the open incidents. Each ends
+/// by itself when its cause is gone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Incident {
@@ -32,15 +33,17 @@ pub struct Incident {
 }
 
 impl Incident {
-    /// The incident of a member that sees fewer than a majority of the [size](crate::ClusterBuilder::size). It names
-    /// the members that are seen.
+    /// The incident of a member that sees fewer than a majority of the
+    /// [size](crate::ClusterBuilder::size). It names the members that are seen.
     pub const QUORUM: &str = "cluster:quorum";
-    /// The incident of a member whose peers keep following another leader. It names those peers and this member.
+    /// The incident of a member whose peers keep following another leader. It names those peers and
+    /// this member.
     ///
-    /// Members find their peers in the store, so members that have never shared a store do not detect each other.
+    /// Members find their peers in the store, so members that have never shared a store do not
+    /// detect each other.
     pub const SPLIT_BRAIN: &str = "cluster:split-brain";
-    /// The incident of members whose [digests](crate::Cluster::set_digest) differ. It names the members outside the
-    /// majority at that height.
+    /// The incident of members whose [digests](crate::Cluster::set_digest) differ. It names the
+    /// members outside the majority at that height.
     pub const DIGEST: &str = "cluster:digest";
 }
 

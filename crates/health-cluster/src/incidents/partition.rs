@@ -1,4 +1,5 @@
-//! Detects a split brain: members that follow different leaders for longer than a failover explains. Pure.
+//! Detects a split brain: members that follow different leaders for longer than a failover
+//! explains. Pure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,8 +17,8 @@ pub(crate) struct SplitBrain {
 }
 
 impl SplitBrain {
-    /// Returns the other leader of each peer that keeps following one. `peers` has the latest heartbeats, and when
-    /// they arrived.
+    /// Returns the other leader of each peer that keeps following one. `peers` has the latest
+    /// heartbeats, and when they arrived.
     pub(crate) fn observe<'a>(
         &mut self,
         ours: Option<&Leader>,
@@ -25,7 +26,8 @@ impl SplitBrain {
         timings: Timings,
         now: Duration,
     ) -> BTreeMap<String, String> {
-        // A peer follows a former leader for at most a lease, and its heartbeat takes time to arrive.
+        // A peer follows a former leader for at most a lease, and its heartbeat takes time to
+        // arrive.
         let failover = timings.lease * 2 + timings.interval * 3;
         let before = std::mem::take(&mut self.disputes);
         let mut confirmed = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! Decides how an attempt has ended, from what the job did and from what its member was doing. Pure.
+//! Decides how an attempt has ended, from what the job did and from what its member was doing.
+//! Pure.
 
 use super::leadership::{StopCause, TermState};
 use super::schedule::Ending;

@@ -54,8 +54,8 @@ impl Context {
             .collect()
     }
 
-    /// The state of term `epoch`. A job may hear of a shutdown before the member's task does, so this looks at
-    /// the node too.
+    /// The state of term `epoch`. A job may hear of a shutdown before the member's task does, so
+    /// this looks at the node too.
     pub(crate) fn term_state(&self, epoch: u64) -> TermState {
         self.follow_shutdown();
         self.leadership.term_state(epoch)

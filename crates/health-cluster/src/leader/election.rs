@@ -1,9 +1,10 @@
 //! The election: a pure state machine over one record of the store.
 //!
-//! The leader renews the record; the others see by their own clocks whether it still changes. After a lease
-//! without a change one of them replaces it by compare-and-set, with the next epoch. A leader counts its
-//! lease from the moment at which it sent the renewal. The others have seen that renewal later, so they
-//! wait longer. A leader also stops a tenth early, so each clock may run up to 5 % fast or slow.
+//! The leader renews the record; the others see by their own clocks whether it still changes. After
+//! a lease without a change one of them replaces it by compare-and-set, with the next epoch. A
+//! leader counts its lease from the moment at which it sent the renewal. The others have seen that
+//! renewal later, so they wait longer. A leader also stops a tenth early, so each clock may run up
+//! to 5 % fast or slow.
 
 use std::time::Duration;
 
@@ -130,7 +131,8 @@ impl Election {
             .filter(|term| now < term.until && now >= self.stepped_down_until)
     }
 
-    /// The lease record of the member that leads, as far as is known, and when the lease record expires.
+    /// The lease record of the member that leads, as far as is known, and when the lease record
+    /// expires.
     pub(crate) fn leader(&self, now: Duration) -> Option<(&LeaseRecord, Duration)> {
         let (_, lease_record, since) = self.record.as_ref()?;
         let leader = lease_record.leader.as_ref()?;
@@ -373,7 +375,8 @@ mod tests {
         }
     }
 
-    /// Member `a` sees events at times, and each leads to an action. Returns its epoch if it leads at the end.
+    /// Member `a` sees events at times, and each leads to an action. Returns its epoch if it leads
+    /// at the end.
     fn play(steps: &[(u64, ElectionEvent, &str)]) -> Option<u64> {
         play_as(Candidacy::default(), steps)
     }

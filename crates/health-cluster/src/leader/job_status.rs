@@ -43,7 +43,8 @@ pub(crate) struct Rounds {
     pub(crate) failure: Option<String>,
     /// The first attempt of a round that has been unfinished for too long.
     pub(crate) overdue_since_ms: Option<u64>,
-    /// When the latest attempt of this term ended. It only makes the leader rewrite its summary, which ignores `due_ms`.
+    /// When the latest attempt of this term ended. It only makes the leader rewrite its summary,
+    /// which ignores `due_ms`.
     pub(crate) ended_ms: Option<u64>,
     pub(crate) succeeded_ms: Option<u64>,
     /// Whether this leader has seen that success, instead of reading it from the record.
@@ -88,8 +89,8 @@ impl fmt::Display for Rounds {
 pub(crate) struct OwnJob {
     pub(crate) timeout: Duration,
     pub(crate) state: JobState,
-    /// What fails in the running call of an endless job, such as ``failed to send a mail on `a` ``. It is kept apart
-    /// from the problem in `state`, so that neither erases the other.
+    /// What fails in the running call of an endless job, such as ``failed to send a mail on `a` ``.
+    /// It is kept apart from the problem in `state`, so that neither erases the other.
     pub(crate) worker_problem: Option<String>,
     pub(crate) unfinished: Option<Unfinished>,
     /// The rounds of a periodic job on this member, by result.
@@ -127,7 +128,8 @@ impl OwnJob {
             .or_else(|| self.state.rounds.as_ref()?.failure.clone())
     }
 
-    /// The state to publish. The leader's clock alone decides whether a round is overdue, so all members agree.
+    /// The state to publish. The leader's clock alone decides whether a round is overdue, so all
+    /// members agree.
     pub(crate) fn state_at(&self, now_ms: u64) -> JobState {
         let mut state = self.state.clone();
         state.problem = self.problem();
@@ -142,7 +144,8 @@ impl OwnJob {
 /// A job of the cluster, as this member sees it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct JobStatus {
-    /// The latest rounds that a leader has published, and the problem that the current leader publishes.
+    /// The latest rounds that a leader has published, and the problem that the current leader
+    /// publishes.
     pub(crate) state: JobState,
     /// A live member that has the job.
     member: Option<String>,
@@ -174,8 +177,8 @@ pub(crate) struct ClusterJobs {
 }
 
 impl ClusterJobs {
-    /// Merges what the live `members` and the `leader` publish. `leader` is `None` while its jobs are unknown. A job
-    /// is missing if no leader has had it for `grace`.
+    /// Merges what the live `members` and the `leader` publish. `leader` is `None` while its jobs
+    /// are unknown. A job is missing if no leader has had it for `grace`.
     pub(crate) fn observe(
         &mut self,
         members: &[(&str, &JobStates)],
@@ -247,7 +250,8 @@ mod tests {
 
     #[test]
     fn the_problem_of_a_job_follows_from_the_live_members_and_the_leader() {
-        // Each step has the time, the jobs of a live member, and those of the leader. The grace is 10 s.
+        // Each step has the time, the jobs of a live member, and those of the leader. The grace is
+        // 10 s.
         for (is_expected, steps, problem) in [
             (false, "5 has lacks, 15 has lacks", None),
             (false, "5 has lacks, 16 has lacks", Some(ON_WORKER)),

@@ -4,15 +4,16 @@
 //!
 //! # The states of a term
 //!
-//! A term is [`Leading`](TermState::Leading) once the election has published it. A [`Stop`] request begins its
-//! handover, and makes it [`Stopping`](TermState::Stopping): the member still renews the lease, but no new work starts.
-//! The term is [`Over`](TermState::Over) when the election publishes another term or none, or when this member's clock
-//! reaches [`Term::until`]. A term that expires or loses its quorum skips the handover.
+//! A term is [`Leading`](TermState::Leading) once the election has published it. A [`Stop`] request
+//! begins its handover, and makes it [`Stopping`](TermState::Stopping): the member still renews the
+//! lease, but no new work starts. The term is [`Over`](TermState::Over) when the election publishes
+//! another term or none, or when this member's clock reaches [`Term::until`]. A term that expires
+//! or loses its quorum skips the handover.
 //!
 //! # Whether this member leads
 //!
-//! Outside the election, [`Leadership::epoch`] is the one definition: the published term has not expired by the clock.
-//! The other methods build on it, except for `watch`.
+//! Outside the election, [`Leadership::epoch`] is the one definition: the published term has not
+//! expired by the clock. The other methods build on it, except for `watch`.
 //!
 //! | method | use it to | `Leading` | `Stopping` | `Over` |
 //! |---|---|---|---|---|
@@ -22,21 +23,22 @@
 //! | [`ended`](Leadership::ended), [`during`](Leadership::during) | cancel work | pending | pending | completes |
 //! | [`next_term`](Leadership::next_term) | wait for an election | the epoch | the epoch | waits for a valid term |
 //!
-//! Jobs call `term_state` through their `Context`, which first turns a shutdown of the node into a request to stop.
+//! Jobs call `term_state` through their `Context`, which first turns a shutdown of the node into a
+//! request to stop.
 //!
-//! [`watch`](Leadership::watch) is the channel for users. It does not read the clock, so it keeps an expired epoch
-//! until the next step of the election.
+//! [`watch`](Leadership::watch) is the channel for users. It does not read the clock, so it keeps
+//! an expired epoch until the next step of the election.
 //!
 //! # Invariants
 //!
-//! - A term expires even while the election waits for the store, because each reader checks the clock itself. If a
-//!   renewal is published just after that moment, the same epoch is valid again.
-//! - A request to stop is never withdrawn, and only a stronger one replaces it. `StepDown` names an epoch, so it does
-//!   not affect later terms. `Retire` and `Leave` apply to every term.
+//! - A term expires even while the election waits for the store, because each reader checks the
+//!   clock itself. If a renewal is published just after that moment, the same epoch is valid again.
+//! - A request to stop is never withdrawn, and only a stronger one replaces it. `StepDown` names an
+//!   epoch, so it does not affect later terms. `Retire` and `Leave` apply to every term.
 //! - The request that begins a handover decides its [`StopCause`].
-//! - `begin_work` takes its guard before it reads the state. So new work either sees the request to stop, or delays
-//!   [`work_stopped`](Leadership::work_stopped), for which the election waits before it releases the lease. After a
-//!   term without a handover, it waits for at most one lease.
+//! - `begin_work` takes its guard before it reads the state. So new work either sees the request to
+//!   stop, or delays [`work_stopped`](Leadership::work_stopped), for which the election waits
+//!   before it releases the lease. After a term without a handover, it waits for at most one lease.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -223,7 +225,8 @@ impl Leadership {
         let _ = self.state.subscribe().wait_for(condition).await;
     }
 
-    /// Returns a guard that delays a handover, unless term `epoch` is over or its handover has begun.
+    /// Returns a guard that delays a handover, unless term `epoch` is over or its handover has
+    /// begun.
     pub(crate) async fn begin_work(&self, epoch: u64) -> Result<RwLockReadGuard<'_, ()>, Halt> {
         let working = self.working.read().await;
         match self.term_state(epoch) {
@@ -260,7 +263,8 @@ impl Leadership {
         drop(self.working.write().await);
     }
 
-    /// Requests a handover. The jobs learn of it at once, even while the election waits for the store.
+    /// Requests a handover. The jobs learn of it at once, even while the election waits for the
+    /// store.
     pub(crate) fn request(&self, stop: Stop, cause: StopCause) {
         self.state.send_modify(|state| {
             if !state.is_handing_over() {
@@ -318,8 +322,8 @@ impl Leadership {
         }
     }
 
-    /// Completes when term `epoch` is over. Reads the clock whenever it is polled, because timers are
-    /// late after a suspension.
+    /// Completes when term `epoch` is over. Reads the clock whenever it is polled, because timers
+    /// are late after a suspension.
     pub(crate) async fn ended(self, epoch: u64) {
         let mut noticed = pin!(async {
             // A renewal wakes no task, so the timeout may find the term extended.

@@ -61,7 +61,8 @@ pub(super) async fn run(
             leadership.during(epoch, schedule.count_loss()).await?;
         }
 
-        // The turn lasts until here, so that a late failure of the member does not interrupt the next job's round.
+        // The turn lasts until here, so that a late failure of the member does not interrupt the
+        // next job's round.
         drop(turn);
     }
 }
@@ -128,14 +129,16 @@ impl<'a> Schedule<'a> {
         }
 
         let ending = if self.record.epoch == self.epoch {
-            // This member has kept its lease. Usually the response to its start was lost, so the job was never called.
+            // This member has kept its lease. Usually the response to its start was lost, so the
+            // job was never called.
             Ending::HandedOver
         } else {
             Ending::Lost
         };
         self.record.end(ending, self.context.clock.unix_ms());
 
-        // Otherwise each new leader would begin the pause again. Without a pause, the next start stores the loss.
+        // Otherwise each new leader would begin the pause again. Without a pause, the next start
+        // stores the loss.
         if !self.record.pause(self.period, self.epoch).is_zero() {
             self.write().await?;
         }
@@ -190,7 +193,8 @@ impl<'a> Schedule<'a> {
         Ok(())
     }
 
-    /// Reads the record again after a start has failed. A former leader may have stored its result late.
+    /// Reads the record again after a start has failed. A former leader may have stored its result
+    /// late.
     async fn reload_after(&mut self, error: &StoreError) {
         self.back_off("cannot store its start", error).await;
         self.load().await;
@@ -232,14 +236,15 @@ impl<'a> Schedule<'a> {
         self.context.term_state(self.epoch) == TermState::Stopping(StopCause::Failure)
     }
 
-    /// Counts an attempt that has ended as lost too, because it may have cost its member the lead. Otherwise each new
-    /// leader would repeat it after a minute, and fail in the same way.
+    /// Counts an attempt that has ended as lost too, because it may have cost its member the lead.
+    /// Otherwise each new leader would repeat it after a minute, and fail in the same way.
     async fn count_loss(&mut self) {
         self.end(Ending::Lost, "was lost");
         self.store_result().await;
     }
 
-    /// Stores how the attempt has ended, and retries until that succeeds. A handover waits about a lease for it.
+    /// Stores how the attempt has ended, and retries until that succeeds. A handover waits about a
+    /// lease for it.
     async fn store_result(&mut self) {
         if !self.must_store {
             return;
@@ -275,7 +280,8 @@ impl<'a> Schedule<'a> {
     async fn write(&mut self) -> Result<(), StoreError> {
         self.record.epoch = self.epoch;
         let timings = self.context.timings;
-        // Unlike a heartbeat, this write is durable, so it may take as long as a renewal of the lease.
+        // Unlike a heartbeat, this write is durable, so it may take as long as a renewal of the
+        // lease.
         let limit = timings.interval.max(timings.lease / 4);
         let store = self.context.store.with_timeout(limit);
         let written = store.put(&self.key, self.version.as_ref(), &self.record);

@@ -1,7 +1,9 @@
-//! The stored record of a periodic job, and when its next attempt is due. Pure. Times are Unix milliseconds.
+//! The stored record of a periodic job, and when its next attempt is due. Pure. Times are Unix
+//! milliseconds.
 //!
-//! A *round* is the work of one period, and an *attempt* is one call of the job. A round is repeated until an attempt
-//! succeeds. [`RoundRecord::pause`] is the table of the pauses between attempts.
+//! A *round* is the work of one period, and an *attempt* is one call of the job. A round is
+//! repeated until an attempt succeeds. [`RoundRecord::pause`] is the table of the pauses between
+//! attempts.
 
 use std::time::Duration;
 
@@ -10,11 +12,13 @@ use serde::{Deserialize, Serialize};
 use crate::clock::millis;
 
 const MINUTE: Duration = Duration::from_secs(60);
-/// A job with a shorter period stores only the first attempt of a term, interruptions, and changes of its result.
+/// A job with a shorter period stores only the first attempt of a term, interruptions, and changes
+/// of its result.
 pub(crate) const MIN_STORED_PERIOD: Duration = MINUTE;
 /// A further loss pauses the job.
 const TOLERATED_LOSSES: u32 = 2;
-/// Longer than the 10 minutes after which the kubelet forgets the backoff of a container that has crashed.
+/// Longer than the 10 minutes after which the kubelet forgets the backoff of a container that has
+/// crashed.
 const LONG_PAUSE: Duration = Duration::from_secs(15 * 60);
 
 /// How an attempt has ended.
@@ -24,7 +28,8 @@ pub(crate) enum Ending {
     Succeeded,
     /// The job returned an error, panicked, or exceeded its timeout.
     Failed,
-    /// The member crashed, lost its lease, or stopped the job because of a failure. The job may be the cause.
+    /// The member crashed, lost its lease, or stopped the job because of a failure. The job may be
+    /// the cause.
     Lost,
     /// The member stopped the job for any other reason.
     #[serde(other)]
@@ -95,8 +100,8 @@ impl RoundRecord {
         }
     }
 
-    /// The pause that the leader of `epoch` makes before the next attempt. It counts from the start of a successful
-    /// attempt, and from the end of any other.
+    /// The pause that the leader of `epoch` makes before the next attempt. It counts from the start
+    /// of a successful attempt, and from the end of any other.
     pub(crate) fn pause(&self, period: Duration, epoch: u64) -> Duration {
         match self.ending {
             Some(Ending::Succeeded) => period,
@@ -114,7 +119,8 @@ impl RoundRecord {
         }
     }
 
-    /// One minute, then 4, 16 and so on. A new leader may have the repaired release, so it tries again soon.
+    /// One minute, then 4, 16 and so on. A new leader may have the repaired release, so it tries
+    /// again soon.
     fn backoff(&self, epoch: u64) -> Duration {
         if epoch != self.epoch {
             return MINUTE;
@@ -156,18 +162,20 @@ impl RoundRecord {
         matches!(self.ending, Some(Ending::Lost | Ending::HandedOver))
     }
 
-    /// Whether the next loss would pause the job. Such rounds take turns, so that one crash cannot pause two jobs.
+    /// Whether the next loss would pause the job. Such rounds take turns, so that one crash cannot
+    /// pause two jobs.
     ///
-    /// With a short period, the first of a series of crashes may not have been stored. Such a job takes turns one loss
-    /// earlier, because it would otherwise crash beside a round that has been counted in full. That does not apply after
-    /// a failed attempt, which its member has survived.
+    /// With a short period, the first of a series of crashes may not have been stored. Such a job
+    /// takes turns one loss earlier, because it would otherwise crash beside a round that has been
+    /// counted in full. That does not apply after a failed attempt, which its member has survived.
     pub(crate) fn needs_turn(&self, period: Duration) -> bool {
         let unstored = u32::from(period < MIN_STORED_PERIOD && !self.has_failed());
         self.losses >= TOLERATED_LOSSES - unstored
     }
 
-    /// The current round, unless it has succeeded. It has its period and its timeout to do so. A period counts as at
-    /// least a minute, because an ordinary deployment takes longer than a short period.
+    /// The current round, unless it has succeeded. It has its period and its timeout to do so. A
+    /// period counts as at least a minute, because an ordinary deployment takes longer than a short
+    /// period.
     pub(crate) fn unfinished(&self, period: Duration, timeout: Duration) -> Option<Unfinished> {
         let since_ms = self.unfinished_since_ms?;
         let limit = period.max(MINUTE).saturating_add(timeout);
@@ -187,7 +195,8 @@ mod tests {
     const SAME_LEADER: u64 = 0;
     const NEW_LEADER: u64 = 1;
 
-    /// Plays attempts, one after the other from the second 100,000. Each lasts 10 s, apart from a `timeout` of 600 s.
+    /// Plays attempts, one after the other from the second 100,000. Each lasts 10 s, apart from a
+    /// `timeout` of 600 s.
     fn play(attempts: &str) -> RoundRecord {
         let mut record = RoundRecord::default();
         let mut now_ms = 100_000_000;

@@ -38,7 +38,8 @@ impl Stability {
         }
     }
 
-    /// Whether a new term of this member enters the audit log. Constant changes would push out all other entries.
+    /// Whether a new term of this member enters the audit log. Constant changes would push out all
+    /// other entries.
     pub(crate) fn should_audit(&mut self, now: Duration) -> bool {
         if self.problem(now).is_none() {
             return true;

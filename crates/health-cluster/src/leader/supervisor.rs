@@ -17,7 +17,8 @@ use super::runner::Runner;
 use super::schedule::Ending;
 
 const STARTUP_POLL: Duration = Duration::from_millis(50);
-/// An endless job has recovered when it has run this much longer than its timeout, and nothing fails in its worker.
+/// An endless job has recovered when it has run this much longer than its timeout, and nothing
+/// fails in its worker.
 const RECOVERY: Duration = Duration::from_secs(60);
 const RECOVERY_POLL: Duration = Duration::from_secs(1);
 
@@ -34,7 +35,8 @@ pub(crate) async fn run(context: Arc<Context>, job: Job) {
         let Err(halt) = lead(&mut runner, epoch).await;
         match halt {
             Halt::Handover => context.leadership.wait_for_change(epoch).await,
-            // The same term may follow: it was extended at the last moment, or its handover waits for other jobs.
+            // The same term may follow: it was extended at the last moment, or its handover waits
+            // for other jobs.
             Halt::TermOver | Halt::ThreadBlocked => {}
         }
 

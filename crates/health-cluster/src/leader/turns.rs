@@ -1,4 +1,5 @@
-//! Lets rounds that may be crashing their member run one at a time, so that a crash is blamed on one of them.
+//! Lets rounds that may be crashing their member run one at a time, so that a crash is blamed on
+//! one of them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,7 +10,8 @@ use tokio::time::sleep;
 /// A job's place in the queue, which is ordered by these fields.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
-    /// When the job's latest attempt of this term started. A job that has just had one goes behind those that wait.
+    /// When the job's latest attempt of this term started. A job that has just had one goes behind
+    /// those that wait.
     pub(super) last_attempt: Option<Duration>,
     /// The shortest timeout goes first, because it keeps the others waiting least.
     pub(super) timeout: Duration,
@@ -43,8 +45,8 @@ pub(super) struct Turn<'a> {
 }
 
 impl Turns {
-    /// Waits for the turn of a job. The other jobs get `delay` to read their records and join the queue.
-    /// Cancel safe.
+    /// Waits for the turn of a job. The other jobs get `delay` to read their records and join the
+    /// queue. Cancel safe.
     pub(super) async fn take(&self, place: Place, delay: Duration) -> Turn<'_> {
         let turn = Turn { turns: self, place };
         let mut changes = self.0.subscribe();

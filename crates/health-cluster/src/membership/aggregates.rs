@@ -1,6 +1,7 @@
 //! Condenses the measurements of all members into values that rarely change. Pure.
 //!
-//! The leader's summary has the aggregates instead of the measurements, so traffic does not change the summary.
+//! The leader's summary has the aggregates instead of the measurements, so traffic does not change
+//! the summary.
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ pub(crate) const LATENCY_NOISE: Duration = Duration::from_millis(5);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Aggregates {
-    /// The latency that a majority of the members achieves. `None` unless a majority is well: ready, with enough
-    /// requests, and with few errors.
+    /// The latency that a majority of the members achieves. `None` unless a majority is well:
+    /// ready, with enough requests, and with few errors.
     pub(crate) usual_latency: Option<Duration>,
     pub(crate) divergence: Option<Divergence>,
 }

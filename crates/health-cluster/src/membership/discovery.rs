@@ -20,17 +20,19 @@ pub(crate) const MAX_EXPECTED: usize = 1024;
 
 /// A source of the names of the expected members, for [`Cluster::expect_members`].
 ///
-/// Implement it to read the names from a service registry. An array or a `Vec` of names is a static list.
+/// Implement it to read the names from a service registry. An array or a `Vec` of names is a static
+/// list.
 ///
-/// Discovery grants no trust. A discovered name is only listed: it is never contacted, and it does not count towards a
-/// quorum or a budget.
+/// Discovery grants no trust. A discovered name is only listed: it is never contacted, and it does
+/// not count towards a quorum or a budget.
 #[async_trait]
 pub trait Discovery: Send + Sync + 'static {
     /// Looks up the node ids of all expected members. The call is cancelled after 30 s.
     ///
     /// # Errors
     ///
-    /// Return an error if the source is unavailable. The cluster logs it, and keeps the previous list.
+    /// Return an error if the source is unavailable. The cluster logs it, and keeps the previous
+    /// list.
     async fn members(&self) -> Result<BTreeSet<String>, BoxError>;
 }
 
@@ -51,8 +53,9 @@ impl<S: AsRef<str> + Send + Sync + 'static, const N: usize> Discovery for [S; N]
 impl Cluster {
     /// Sets the source of the expected members, replacing any earlier one.
     ///
-    /// Use it to see replicas that have never joined: [`members`](Self::members) lists them as `unknown`. The lookup
-    /// runs in the background, at once and then every 10 [intervals](crate::ClusterBuilder::interval).
+    /// Use it to see replicas that have never joined: [`members`](Self::members) lists them as
+    /// `unknown`. The lookup runs in the background, at once and then every 10
+    /// [intervals](crate::ClusterBuilder::interval).
     ///
     /// # Examples
     ///

@@ -17,7 +17,8 @@ const ID: &str = "id";
 /// Node ids by the names of their instances.
 type Instances = BTreeMap<String, String>;
 
-/// A [`Discovery`] that announces this node by multicast DNS, and finds the nodes that announce the same service.
+/// A [`Discovery`] that announces this node by multicast DNS, and finds the nodes that announce the
+/// same service.
 ///
 /// Use it on a local network that has no service registry.
 ///
@@ -44,12 +45,13 @@ pub struct MdnsError {
 debug_as_sentence!(MdnsError);
 
 impl Mdns {
-    /// Announces the node id under `_SERVICE._udp.local.` on all interfaces, until the node stops or the value is
-    /// dropped. The responder runs on a dedicated thread.
+    /// Announces the node id under `_SERVICE._udp.local.` on all interfaces, until the node stops
+    /// or the value is dropped. The responder runs on a dedicated thread.
     ///
     /// # Errors
     ///
-    /// Fails if `service` is not 1 to 15 letters, digits and hyphens, or if the responder cannot start.
+    /// Fails if `service` is not 1 to 15 letters, digits and hyphens, or if the responder cannot
+    /// start.
     pub fn announce(health: &Health, service: &str) -> Result<Self, MdnsError> {
         Self::start(health, service).map_err(|error| MdnsError {
             service: service.to_owned(),

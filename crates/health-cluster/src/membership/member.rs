@@ -69,7 +69,8 @@ impl Heartbeat {
     }
 }
 
-/// Announces new records to the other members, so that they need not poll the store, and confirms them.
+/// Announces new records to the other members, so that they need not poll the store, and confirms
+/// them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Notices {
@@ -109,7 +110,8 @@ pub(crate) enum Fitness {
     Ready,
 }
 
-/// How well a member would lead; the greater the better. The order is total, so no two members prefer each other.
+/// How well a member would lead; the greater the better. The order is total, so no two members
+/// prefer each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
     has_jobs: bool,
@@ -133,21 +135,23 @@ impl Rank {
 #[serde(default)]
 #[non_exhaustive]
 pub struct Member {
-    /// The member's name, which is its node id. If two processes have the same name, both are listed.
+    /// The member's name, which is its node id. If two processes have the same name, both are
+    /// listed.
     pub id: String,
     /// A random identifier of the process, which changes at each restart.
     pub incarnation: String,
     /// The node's status. It is `Unknown` if the member is silent or has never joined.
     #[serde(deserialize_with = "read_status")]
     pub status: CheckStatus,
-    /// Whether the member is ready. It is false for a silent member, and for one that is not yet known to be running.
+    /// Whether the member is ready. It is false for a silent member, and for one that is not yet
+    /// known to be running.
     pub ready: bool,
     /// The reason for the member's maintenance, or `None` if it is in service.
     pub maintenance: Option<String>,
     /// The names of up to 16 failing checks.
     pub failing: Vec<String>,
-    /// The names of the checks that are critical for readiness and whose latest result is unhealthy, even if they have
-    /// not reached their threshold.
+    /// The names of the checks that are critical for readiness and whose latest result is
+    /// unhealthy, even if they have not reached their threshold.
     pub critical: Vec<String>,
     /// The version of the service that the member runs.
     pub version: String,
@@ -158,14 +162,15 @@ pub struct Member {
     /// The height of the member's latest [digest](crate::Cluster::set_digest), if it has set one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub height: Option<u64>,
-    /// The phase of the member's shutdown. It is `None` before a shutdown, and for a phase that only a later release
-    /// knows.
+    /// The phase of the member's shutdown. It is `None` before a shutdown, and for a phase that
+    /// only a later release knows.
     #[serde(deserialize_with = "read_phase")]
     pub phase: Option<Phase>,
     /// Whether a failure began its shutdown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_failed: bool,
-    /// The time since the member's last update, or `None` if it has never joined. JSON uses seconds.
+    /// The time since the member's last update, or `None` if it has never joined. JSON uses
+    /// seconds.
     #[serde(serialize_with = "seconds", skip_deserializing)]
     pub seen: Option<Duration>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -188,7 +193,8 @@ impl Member {
         let mut critical = Vec::new();
         for check in report.checks.iter().filter(|check| check.is_enabled()) {
             let is_informational = check.spec().impact() == Impact::Informational;
-            // A wait for evidence uses up a readiness budget, but starts no incident or recovery action.
+            // A wait for evidence uses up a readiness budget, but starts no incident or recovery
+            // action.
             let is_fault = fails(check) && check.cause() != Cause::Pending;
             if is_fault && !is_informational && failing.len() < MAX_FAILING {
                 failing.push(check.name().to_owned());
@@ -242,11 +248,11 @@ impl Member {
         }
     }
 
-    /// Returns the version of the shared document called `name` that the member has applied, to follow the rollout of a
-    /// change.
+    /// Returns the version of the shared document called `name` that the member has applied, to
+    /// follow the rollout of a change.
     ///
-    /// The version is 0 for the default, and while the member has no value. It is `None` if the member does not use the
-    /// document.
+    /// The version is 0 for the default, and while the member has no value. It is `None` if the
+    /// member does not use the document.
     ///
     /// **Experimental**, like the `config` feature: it may change in any minor release.
     pub fn config_version(&self, name: &str) -> Option<u64> {
@@ -295,8 +301,8 @@ pub(crate) fn count<'a>(members: impl Iterator<Item = &'a Member>) -> usize {
     names.len()
 }
 
-/// Whether a check fails or gives no results. A check that waits for its first result does not fail, but one whose
-/// result is a wait for evidence does.
+/// Whether a check fails or gives no results. A check that waits for its first result does not
+/// fail, but one whose result is a wait for evidence does.
 pub(crate) fn fails(check: &CheckState) -> bool {
     use CheckStatus::{Panicked, Stopped, Stopping, Unhealthy, Unknown};
     match check.status() {
@@ -311,7 +317,8 @@ pub(crate) fn is_critical(check: &CheckState) -> bool {
     check.spec().impact_for(Probe::Ready) == Some(Impact::Critical)
 }
 
-/// The status of this member. Maintenance has a separate field, so it does not hide the status of the checks.
+/// The status of this member. Maintenance has a separate field, so it does not hide the status of
+/// the checks.
 fn own_status(report: &Report) -> CheckStatus {
     if report.status != NodeStatus::Maintenance {
         return status(report.status.as_str());
@@ -338,7 +345,8 @@ fn effect_on_node(check: &CheckState) -> Option<Status> {
     Some(check.impact_for(Probe::Health)?.node_status(Some(status)))
 }
 
-/// Parses a status. A status that only a later release has becomes `Degraded`, because `Unknown` means silence.
+/// Parses a status. A status that only a later release has becomes `Degraded`, because `Unknown`
+/// means silence.
 fn status(name: &str) -> CheckStatus {
     let found = CheckStatus::ALL
         .iter()

@@ -1,11 +1,12 @@
 //! Tracks the other members from their heartbeats. A pure state machine.
 //!
-//! The list has one [`Entry`] for each process, so a member that has restarted has two for a while. An *interval* is
-//! the heartbeat interval of that process or of this one, whichever is longer.
+//! The list has one [`Entry`] for each process, so a member that has restarted has two for a while.
+//! An *interval* is the heartbeat interval of that process or of this one, whichever is longer.
 //!
 //! # Sources
 //!
-//! A process is *heard* when a [`Source`] shows that it runs. That resets its two timers, *silence* and *absence*.
+//! A process is *heard* when a [`Source`] shows that it runs. That resets its two timers, *silence*
+//! and *absence*.
 //!
 //! | source | a process is heard if | its silence grows if | its absence grows too |
 //! |---|---|---|---|
@@ -23,23 +24,27 @@
 //! | replaced | it was not heard since another process of its name appeared | budgets, restarts and jobs ignore it |
 //! | gone | its absence exceeds 10 minutes | it is no longer shown, and the leader deletes its record |
 //!
-//! An absence of more than 5 intervals is enough to be gone if the process was stopping, or if its name is in use by
-//! this member or by a process that is not silent. The states overlap: a process that is gone is also silent. A new
-//! record from the store is neither fresh nor silent at first. Those of the first read are not confirmed either,
-//! because a dead process may have left them behind.
+//! An absence of more than 5 intervals is enough to be gone if the process was stopping, or if its
+//! name is in use by this member or by a process that is not silent. The states overlap: a process
+//! that is gone is also silent. A new record from the store is neither fresh nor silent at first.
+//! Those of the first read are not confirmed either, because a dead process may have left them
+//! behind.
 //!
 //! # Invariants
 //!
-//! - The summary confirms no process that is replaced, and a member does not hear an unconfirmed one. Otherwise each new
-//!   leader would revive the processes that crashed before it.
-//! - Only the store and the summary add and remove entries. A heartbeat from an unknown peer is ignored.
-//! - Freshness expires by the clock. The timers advance only when a source is merged, and a gap between two merges
-//!   counts as at most two of this member's intervals. So a member that is cut off soon has no fresh peers, but does
-//!   not conclude that they are silent.
-//! - Absence does not grow while the store is down, because the successor of a process could not be seen.
-//! - While a heartbeat is *recent*, which means that it came from the store or a peer within 5 intervals, only a higher
-//!   beat replaces it. After that the summary decides: if it lists the process as silent, the process is silent at
-//!   once, and otherwise its state wins even with a lower beat.
+//! - The summary confirms no process that is replaced, and a member does not hear an unconfirmed
+//!   one. Otherwise each new leader would revive the processes that crashed before it.
+//! - Only the store and the summary add and remove entries. A heartbeat from an unknown peer is
+//!   ignored.
+//! - Freshness expires by the clock. The timers advance only when a source is merged, and a gap
+//!   between two merges counts as at most two of this member's intervals. So a member that is cut
+//!   off soon has no fresh peers, but does not conclude that they are silent.
+//! - Absence does not grow while the store is down, because the successor of a process could not be
+//!   seen.
+//! - While a heartbeat is *recent*, which means that it came from the store or a peer within 5
+//!   intervals, only a higher beat replaces it. After that the summary decides: if it lists the
+//!   process as silent, the process is silent at once, and otherwise its state wins even with a
+//!   lower beat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
@@ -85,7 +90,8 @@ struct Entry {
     first_seen: Duration,
     /// When the process was last known to run. The first read of a record does not prove that.
     heard_at: Option<Duration>,
-    /// Whether the record was seen to appear or change. Until then a dead process may have left it behind.
+    /// Whether the record was seen to appear or change. Until then a dead process may have left it
+    /// behind.
     is_confirmed: bool,
     /// When a new heartbeat last arrived from the store or a peer.
     received_at: Option<Duration>,
@@ -93,7 +99,8 @@ struct Entry {
     stored_beat: u64,
     /// When the process was last known to write to the store.
     stored_at: Option<Duration>,
-    /// For how long the process has not been heard, without the time in which this member was cut off.
+    /// For how long the process has not been heard, without the time in which this member was cut
+    /// off.
     silence: Duration,
     /// The part of the silence that the store has confirmed.
     absence: Duration,
@@ -135,7 +142,8 @@ impl SummaryEntry {
     }
 }
 
-/// Ignores the beat and the measured values, so that the summary of a quiet cluster does not change.
+/// Ignores the beat and the measured values, so that the summary of a quiet cluster does not
+/// change.
 impl PartialEq for SummaryEntry {
     fn eq(&self, other: &Self) -> bool {
         self.stable_member() == other.stable_member()
@@ -198,7 +206,8 @@ impl Entry {
 
     /// Merges the record in the store, `elapsed` after the last update of the list.
     fn merge_record(&mut self, heartbeat: Heartbeat, elapsed: Duration, now: Duration) {
-        // A summary may have a later beat than the record, because queries of peers increase it too.
+        // A summary may have a later beat than the record, because queries of peers increase it
+        // too.
         if heartbeat.beat <= self.stored_beat {
             let elapsed = elapsed.min(now.saturating_sub(self.first_seen));
             self.silence += elapsed;
@@ -248,8 +257,8 @@ impl Entry {
         }
     }
 
-    /// The interval by which the process is judged. Its heartbeats arrive no faster than it writes them, or than this
-    /// member reads them.
+    /// The interval by which the process is judged. Its heartbeats arrive no faster than it writes
+    /// them, or than this member reads them.
     fn interval(&self) -> Duration {
         Duration::from_millis(self.heartbeat.interval_ms).max(self.read_interval)
     }
@@ -272,7 +281,8 @@ impl Entry {
         self.silence > self.interval() * SILENT_INTERVALS
     }
 
-    /// Whether the silence is at most [`FRESH_INTERVALS`]. Unlike freshness, this needs no proof that the process runs.
+    /// Whether the silence is at most [`FRESH_INTERVALS`]. Unlike freshness, this needs no proof
+    /// that the process runs.
     fn has_short_silence(&self) -> bool {
         self.silence <= self.interval() * FRESH_INTERVALS
     }
@@ -344,7 +354,8 @@ impl MemberList {
             .any(|entry| entry.heartbeat.member.incarnation == self.me.incarnation);
         for summarized in summary {
             let id = summarized.heartbeat.member.member_id();
-            // A summary from before this process started cannot know that its predecessor was replaced.
+            // A summary from before this process started cannot know that its predecessor was
+            // replaced.
             if id.name == self.me.name && !lists_me {
                 continue;
             }
@@ -364,7 +375,8 @@ impl MemberList {
         }
     }
 
-    /// Merges the results of direct queries. Without the store, they also decide which members are silent.
+    /// Merges the results of direct queries. Without the store, they also decide which members are
+    /// silent.
     pub(crate) fn observe_responses(
         &mut self,
         responses: Vec<(MemberId, Result<Heartbeat, String>)>,
@@ -389,8 +401,8 @@ impl MemberList {
         }
     }
 
-    /// Returns the time since the last update. It is capped, so that an isolation of this member is not mistaken for
-    /// silence of the others.
+    /// Returns the time since the last update. It is capped, so that an isolation of this member is
+    /// not mistaken for silence of the others.
     fn advance(&mut self, now: Duration) -> Duration {
         let before = std::mem::replace(&mut self.updated, now);
         now.saturating_sub(before).min(self.interval * 2)
@@ -487,8 +499,8 @@ impl MemberList {
         })
     }
 
-    /// Whether a majority of `size` members is proven to write to this member's store. A peer that only responds
-    /// to queries may use another copy of the store.
+    /// Whether a majority of `size` members is proven to write to this member's store. A peer that
+    /// only responds to queries may use another copy of the store.
     pub(crate) fn has_quorum(&self, size: usize, now: Duration) -> bool {
         let writers = self.names(|entry| entry.reaches_store(now));
         writers.len() > size / 2
@@ -501,8 +513,8 @@ impl MemberList {
         ids.map(|id| id.name.clone()).collect()
     }
 
-    /// The members that follow this one on a ring, until [`SAMPLE`] of them are responsive. Incarnations order the
-    /// ring, so the sample is random but stable.
+    /// The members that follow this one on a ring, until [`SAMPLE`] of them are responsive.
+    /// Incarnations order the ring, so the sample is random but stable.
     fn sample(&self) -> Vec<(&MemberId, &Entry)> {
         let mut ring: Vec<_> = self.listed().collect();
         ring.sort_by_key(|(id, _)| (id.incarnation < self.me.incarnation, &id.incarnation));
@@ -520,7 +532,8 @@ impl MemberList {
         sample
     }
 
-    /// The peers to query in this `round`: at most twice [`SAMPLE`], and usually none while all is well.
+    /// The peers to query in this `round`: at most twice [`SAMPLE`], and usually none while all is
+    /// well.
     pub(crate) fn peers_to_query(&self, has_store: bool, round: usize) -> Vec<Heartbeat> {
         let sample = self.sample().into_iter().map(|(_, entry)| entry);
         let responsive = sample.filter(|entry| entry.is_responsive());
@@ -548,7 +561,8 @@ impl MemberList {
             .map(|(id, _)| id)
     }
 
-    /// A member that keeps writing heartbeats but does not respond to direct queries, and the error.
+    /// A member that keeps writing heartbeats but does not respond to direct queries, and the
+    /// error.
     pub(crate) fn unreachable(&self, now: Duration) -> Option<(&Member, &str)> {
         for entry in self.others.values() {
             let Some(failure) = &entry.query_failure else {
@@ -683,8 +697,8 @@ impl MemberList {
             return true;
         }
         self.named(&id.name).any(|other| {
-            // One read can bring both the last heartbeat of a process and the first of its successor. A record that is
-            // not confirmed may be that of a predecessor instead.
+            // One read can bring both the last heartbeat of a process and the first of its
+            // successor. A record that is not confirmed may be that of a predecessor instead.
             let is_successor =
                 other.is_confirmed && other.heartbeat.member.incarnation != id.incarnation;
             other.first_seen > entry.last_seen()
@@ -771,8 +785,9 @@ pub(crate) mod tests {
     use super::*;
     use crate::membership::member::Fitness;
 
-    /// Parses members such as `b c:db,out` for the tables of tests: `out` is unready, `new` is starting, `stop` is
-    /// stopping, `maint` is in maintenance, `old` is not fresh, `-` is silent, and any other word is a failing check.
+    /// Parses members such as `b c:db,out` for the tables of tests: `out` is unready, `new` is
+    /// starting, `stop` is stopping, `maint` is in maintenance, `old` is not fresh, `-` is silent,
+    /// and any other word is a failing check.
     pub(crate) fn parse(members: &str) -> Vec<Observed<'static>> {
         let members = members.split_whitespace().map(|text| {
             let (name, words) = text.split_once(':').unwrap_or((text, ""));
@@ -1019,7 +1034,8 @@ pub(crate) mod tests {
             assert_timeline(
                 20,
                 |list, at, now| {
-                    // At 2 s this member and a second `b` appear. The summary reaches this member a second late.
+                    // At 2 s this member and a second `b` appear. The summary reaches this member a
+                    // second late.
                     if at >= 2 {
                         list.observe_summary(&summary, now);
                     }
@@ -1045,7 +1061,8 @@ pub(crate) mod tests {
 
     #[test]
     fn a_read_of_the_store_after_a_summary_revives_no_process() {
-        // The summary omits the first `b` because it is gone, or has a later beat of it than the store.
+        // The summary omits the first `b` because it is gone, or has a later beat of it than the
+        // store.
         for summarized in [vec![], vec![namesake("b", 9)]] {
             let mut leader = MemberList::new(id("leader"), SECOND);
             let mut list = member_list();

@@ -1,4 +1,5 @@
-//! Exchanges heartbeats with other members directly: one line of JSON in each direction, over mutual TLS.
+//! Exchanges heartbeats with other members directly: one line of JSON in each direction, over
+//! mutual TLS.
 
 mod tls;
 
@@ -56,7 +57,8 @@ pub(crate) async fn serve(listener: TcpListener, tls: PeerTls, member: Arc<dyn R
     }
 }
 
-/// Closes the oldest connection of the address that has the most, so that a flood displaces only itself.
+/// Closes the oldest connection of the address that has the most, so that a flood displaces only
+/// itself.
 fn evict(connections: &mut VecDeque<(IpAddr, AbortHandle)>) {
     let mut counts = BTreeMap::<IpAddr, usize>::new();
     for (address, _) in &*connections {

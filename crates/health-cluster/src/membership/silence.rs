@@ -4,7 +4,8 @@ use std::collections::{BTreeSet, VecDeque};
 
 use crate::membership::member::Member;
 
-/// How many silent members are remembered after their records are gone. The name of a replaced pod never returns.
+/// How many silent members are remembered after their records are gone. The name of a replaced pod
+/// never returns.
 const MAX_FORMER_MEMBERS: usize = 256;
 
 /// A change of the member with this name.
@@ -19,8 +20,8 @@ pub(crate) enum SilenceChange {
 pub(crate) struct SilentMembers(VecDeque<String>);
 
 impl SilentMembers {
-    /// Returns what has changed since the last call. A member that has left in an orderly way is no longer listed, and
-    /// one that is only expected was never seen, so neither is silent.
+    /// Returns what has changed since the last call. A member that has left in an orderly way is no
+    /// longer listed, and one that is only expected was never seen, so neither is silent.
     pub(crate) fn observe(&mut self, members: &[Member]) -> Vec<SilenceChange> {
         let present = members.iter().filter(|member| member.is_present());
         let present: BTreeSet<_> = present.map(|member| &member.id).collect();

@@ -8,10 +8,12 @@ use hickory_resolver::{TokioResolver, net::NetError, proto::rr::RData};
 
 use crate::membership::discovery::Discovery;
 
-/// A [`Discovery`] that finds members in the SRV records of a domain, using the system's resolver configuration.
+/// A [`Discovery`] that finds members in the SRV records of a domain, using the system's resolver
+/// configuration.
 ///
-/// A member's name is the first label of its host. For a Kubernetes `StatefulSet` that is the pod's name, such as
-/// `shop-0`. Set `publishNotReadyAddresses` on its service, because otherwise a pod that fails to start has no record.
+/// A member's name is the first label of its host. For a Kubernetes `StatefulSet` that is the pod's
+/// name, such as `shop-0`. Set `publishNotReadyAddresses` on its service, because otherwise a pod
+/// that fails to start has no record.
 ///
 /// # Examples
 ///

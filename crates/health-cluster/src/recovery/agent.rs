@@ -15,26 +15,29 @@ const MIN_WEIGHT: u8 = 10;
 const FULL_WEIGHT: u8 = 100;
 
 impl Cluster {
-    /// Returns the share of its usual traffic that this member should receive, from 10 to 100 percent.
+    /// Returns the share of its usual traffic that this member should receive, from 10 to 100
+    /// percent.
     ///
-    /// Use it to steer a load balancer other than HAProxy, for which there is [`serve_agent`](Self::serve_agent).
+    /// Use it to steer a load balancer other than HAProxy, for which there is
+    /// [`serve_agent`](Self::serve_agent).
     ///
-    /// The weight falls in proportion once the member's median latency exceeds twice that of the majority, plus 10 ms.
-    /// It stays at 100 while the member has too few requests to judge, while the store is down, and unless most members
-    /// are [well](crate::Recovery::on_errors).
+    /// The weight falls in proportion once the member's median latency exceeds twice that of the
+    /// majority, plus 10 ms. It stays at 100 while the member has too few requests to judge, while
+    /// the store is down, and unless most members are [well](crate::Recovery::on_errors).
     pub fn weight(&self) -> u8 {
         current_weight(&self.shared)
     }
 
-    /// Serves this member's [weight](Self::weight) to HAProxy's `agent-check` on `address`, and returns the bound
-    /// address.
+    /// Serves this member's [weight](Self::weight) to HAProxy's `agent-check` on `address`, and
+    /// returns the bound address.
     ///
-    /// Use it to send fewer requests to a slow member. The listener runs in the background until the member leaves. It
-    /// reads nothing, and reveals only the weight. Cancel safe.
+    /// Use it to send fewer requests to a slow member. The listener runs in the background until
+    /// the member leaves. It reads nothing, and reveals only the weight. Cancel safe.
     ///
     /// # Errors
     ///
-    /// Fails if the node has no `RateCheck` that measures its requests, or if the listener cannot start.
+    /// Fails if the node has no `RateCheck` that measures its requests, or if the listener cannot
+    /// start.
     pub async fn serve_agent(&self, address: &str) -> Result<SocketAddr, RecoveryError> {
         self.shared.requests().ok_or(RecoveryError::NoRequests)?;
         let failed = |error| RecoveryError::Listen(address.to_owned(), error);

@@ -60,22 +60,26 @@ impl From<health_core::Error> for RecoveryError {
 }
 
 impl Recovery {
-    /// Creates a recovery that runs `action` on a member whose requests fail while those of the others succeed.
+    /// Creates a recovery that runs `action` on a member whose requests fail while those of the
+    /// others succeed.
     ///
     /// Pass `health-shutdown`'s `Shutdown` as the action to restart the member.
     ///
-    /// The member's error rate must be unhealthy for longer than the window of the `RateCheck`. Meanwhile more than
-    /// half of all members must be *well*, which means ready and with a healthy error rate. A member with fewer
-    /// requests than the check's minimum is neither failing nor well. The members then [take turns](crate#restarts).
-    /// The action does not run on a member in maintenance.
+    /// The member's error rate must be unhealthy for longer than the window of the `RateCheck`.
+    /// Meanwhile more than half of all members must be *well*, which means ready and with a healthy
+    /// error rate. A member with fewer requests than the check's minimum is neither failing nor
+    /// well. The members then [take turns](crate#restarts). The action does not run on a member in
+    /// maintenance.
     pub fn on_errors(action: impl RecoveryAction) -> Self {
         Self::new(Trigger::Errors, RequestStats::CHECK.to_owned(), action)
     }
 
-    /// Creates a recovery that runs `action` on the leader when `check` fails on at least half of the running members.
+    /// Creates a recovery that runs `action` on the leader when `check` fails on at least half of
+    /// the running members.
     ///
-    /// Use it to scale out when a resource such as `memory` runs low. The failure must last for 3 intervals and a
-    /// lease, which is 21 s by default. The action is cancelled if the member stops being the leader.
+    /// Use it to scale out when a resource such as `memory` runs low. The failure must last for 3
+    /// intervals and a lease, which is 21 s by default. The action is cancelled if the member stops
+    /// being the leader.
     pub fn on_exhaustion(check: impl Into<String>, action: impl RecoveryAction) -> Self {
         Self::new(Trigger::Exhaustion, check.into(), action)
     }
@@ -93,8 +97,9 @@ impl Recovery {
 
     /// Sets the minimum time between two runs of the action. The default is 10 minutes.
     ///
-    /// Choose a time in which the action takes effect. For [`on_errors`](Self::on_errors) it applies to each member
-    /// name separately. The store keeps the cooldown, so it outlasts a restart and a failover.
+    /// Choose a time in which the action takes effect. For [`on_errors`](Self::on_errors) it
+    /// applies to each member name separately. The store keeps the cooldown, so it outlasts a
+    /// restart and a failover.
     pub fn cooldown(mut self, cooldown: Duration) -> Self {
         self.cooldown = cooldown;
         self

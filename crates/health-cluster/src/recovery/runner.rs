@@ -30,8 +30,8 @@ pub(crate) struct Cooldowns {
 }
 
 impl Cooldowns {
-    /// Starts the cooldown for `key` unless it is still running, and returns whether it did. Removes those that are
-    /// over.
+    /// Starts the cooldown for `key` unless it is still running, and returns whether it did.
+    /// Removes those that are over.
     fn start(&mut self, key: &str, now_ms: u64, end_ms: u64) -> bool {
         self.ends.retain(|_, end| *end > now_ms);
         if self.ends.contains_key(key) {
@@ -45,13 +45,14 @@ impl Cooldowns {
 impl Cluster {
     /// Registers a recovery action, which runs in the background whenever its failure occurs.
     ///
-    /// Each run appears in the audit log, and without its error on the page. An action that fails, hangs or panics affects
-    /// nothing else. No action starts while the store is down.
+    /// Each run appears in the audit log, and without its error on the page. An action that fails,
+    /// hangs or panics affects nothing else. No action starts while the store is down.
     ///
     /// # Errors
     ///
     /// Fails if the check is not registered, is informational or exempt, or already has an action.
-    /// [`Recovery::on_errors`] also fails if the node has no `RateCheck` that measures its requests.
+    /// [`Recovery::on_errors`] also fails if the node has no `RateCheck` that measures its
+    /// requests.
     ///
     /// # Examples
     ///
@@ -138,8 +139,8 @@ impl Runner {
         }
     }
 
-    /// How long a symptom must last. By then the other members have reported a shared failure, and a single burst of
-    /// errors has left the window.
+    /// How long a symptom must last. By then the other members have reported a shared failure, and
+    /// a single burst of errors has left the window.
     fn delay(&self) -> Duration {
         let window = match (self.recovery.trigger, self.shared.requests()) {
             (Trigger::Errors, Some(requests)) => requests.window,
@@ -176,7 +177,8 @@ impl Runner {
         applies.then_some(Symptom::new(check, members))
     }
 
-    /// Starts the cooldown if the action may run. Returns false during a cooldown, after a veto, or if the store fails.
+    /// Starts the cooldown if the action may run. Returns false during a cooldown, after a veto, or
+    /// if the store fails.
     async fn acquire(&self, symptom: &Symptom) -> bool {
         let shared = &self.shared;
         let recovery = &self.recovery;

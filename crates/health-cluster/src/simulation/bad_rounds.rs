@@ -1,4 +1,5 @@
-//! What a user observes when rounds crash their member, shut it down, make it unready, or never finish.
+//! What a user observes when rounds crash their member, shut it down, make it unready, or never
+//! finish.
 //!
 //! In each scenario, [`Service::run_for`] also asserts that an overdue round is reported.
 
@@ -26,7 +27,8 @@ const GUILTY_TIMEOUTS: [Duration; 2] = [Duration::from_secs(240), Duration::from
 const RECOVERY: Duration = Duration::from_secs(600);
 /// The longest pause before the tenth loss.
 const MAX_PAUSE: Duration = Duration::from_secs(15 * 60);
-/// How often a job may harm a member in its first hour: at least until it is paused, and at most ten times.
+/// How often a job may harm a member in its first hour: at least until it is paused, and at most
+/// ten times.
 const HARMS_IN_AN_HOUR: RangeInclusive<usize> = 3..=10;
 /// Limits the soak, because each run simulates about an hour.
 const MAX_SEEDS: usize = 300;
@@ -59,7 +61,8 @@ fn is_up_to_date(service: &Service, job: &JobSpec, time: Instant) -> bool {
     last_success.is_some_and(|success| success + job.period >= time + job.length)
 }
 
-/// Every round of one job harms its member. Any 12 consecutive seeds cover each harm with each period.
+/// Every round of one job harms its member. Any 12 consecutive seeds cover each harm with each
+/// period.
 async fn harm_for_an_hour(world: Arc<World>, seed: u64) {
     let case = usize::try_from(seed).unwrap();
     let harm = std::slice::from_ref(&HARMS[case / 3 % HARMS.len()]);
@@ -69,7 +72,8 @@ async fn harm_for_an_hour(world: Arc<World>, seed: u64) {
     assert_contained_for_an_hour(&service, &good).await;
 }
 
-/// Asserts that the guilty job is slowed down and reported, and that the `good` job is neither paused nor held up.
+/// Asserts that the guilty job is slowed down and reported, and that the `good` job is neither
+/// paused nor held up.
 async fn assert_contained_for_an_hour(service: &Service, good: &JobSpec) {
     let end = Instant::now() + HOUR;
     while Instant::now() < end {
@@ -92,7 +96,8 @@ async fn assert_contained_for_an_hour(service: &Service, good: &JobSpec) {
     assert!(!service.is_healthy(), "{}", service.describe());
 }
 
-/// A frequent job starts to crash its member in the middle of a term, where its attempts are not stored.
+/// A frequent job starts to crash its member in the middle of a term, where its attempts are not
+/// stored.
 async fn crash_in_the_middle_of_a_term(world: Arc<World>, seed: u64) {
     let guilty = guilty_job(SECOND * 30, world.choose(&GUILTY_TIMEOUTS), &[Harm::Crash]);
     let good = JobSpec {
@@ -179,7 +184,8 @@ async fn interrupt_each_round(world: Arc<World>, seed: u64) {
 
 #[test]
 fn a_guilty_job_harms_at_most_ten_members_in_an_hour_and_a_good_job_keeps_succeeding() {
-    // With seed 34, the member fails after the guilty round has ended, when the good round is next in turn.
+    // With seed 34, the member fails after the guilty round has ended, when the good round is next
+    // in turn.
     for seed in seeds(12).take(MAX_SEEDS).chain([34]) {
         World::run(seed, |world| harm_for_an_hour(world, seed));
     }

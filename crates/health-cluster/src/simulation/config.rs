@@ -77,7 +77,8 @@ impl User {
     }
 }
 
-/// Compares what the members applied with every write of the record. Returns the value of each version.
+/// Compares what the members applied with every write of the record. Returns the value of each
+/// version.
 fn verify(world: &World, users: &[User], run: u64) -> BTreeMap<u64, u64> {
     let mut activated = BTreeMap::from([(0, 0)]);
     let mut document = Document::default();
@@ -185,8 +186,8 @@ async fn race(world: Arc<World>, seed: u64) -> BTreeMap<u64, u64> {
 
     let activated = verify(&world, &users, seed);
     let is_refused = |number: &u64| *number > 0 && number.is_multiple_of(5);
-    // A change does not wait for a member that is silent, which takes 5 intervals. The others' view of the store
-    // can be one interval old.
+    // A change does not wait for a member that is silent, which takes 5 intervals. The others' view
+    // of the store can be one interval old.
     for number in activated.values().filter(|value| is_refused(value)) {
         let silence = longest_silence_before(&world, *number);
         assert!(
@@ -235,7 +236,8 @@ fn members_apply_only_activated_versions_and_never_go_back() {
     assert!(run(0) == run(0), "a seed reproduces its run");
 }
 
-/// The leader dies after each write to the store in turn, from the proposal until after the automatic rollback.
+/// The leader dies after each write to the store in turn, from the proposal until after the
+/// automatic rollback.
 #[test]
 fn a_new_leader_finishes_or_aborts_what_the_old_one_began() {
     let run = async |world: Arc<World>, step: u64| {

@@ -1,4 +1,5 @@
-//! A simulated service: replicas that restart as under a kubelet, and jobs whose rounds harm their member.
+//! A simulated service: replicas that restart as under a kubelet, and jobs whose rounds harm their
+//! member.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -27,7 +28,8 @@ const MIN_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
 /// A kubelet resets the backoff of a process that has run this long.
 const BACKOFF_RESET: Duration = Duration::from_secs(600);
-/// How long all members may stay healthy beside an overdue round. A new process must first find a leader.
+/// How long all members may stay healthy beside an overdue round. A new process must first find a
+/// leader.
 const REPORT_DELAY: Duration = Duration::from_secs(3 * LEASE.as_secs());
 
 /// What a round does to its member.
@@ -196,7 +198,8 @@ impl Service {
         self.state().histories.entry(job.name).or_default().clone()
     }
 
-    /// Whether any record of the job has had a pause after a loss. A short pause leaves no gap that a test could notice.
+    /// Whether any record of the job has had a pause after a loss. A short pause leaves no gap that
+    /// a test could notice.
     pub(super) fn was_paused(&self, job: &JobSpec) -> bool {
         let records = self.world.writes(&format!("job/{}", job.name));
         records.iter().any(|record| {

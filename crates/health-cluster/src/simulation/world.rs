@@ -134,7 +134,8 @@ impl World {
         self.join_with_interval(name, lease, SECOND, faults)
     }
 
-    /// Adds a member with another heartbeat interval. A long interval makes hours cheap to simulate.
+    /// Adds a member with another heartbeat interval. A long interval makes hours cheap to
+    /// simulate.
     pub(super) fn join_with_interval(
         self: &Arc<Self>,
         name: u64,

@@ -112,7 +112,8 @@ impl StoreClient {
             .await
     }
 
-    /// Applies `change` to a record by compare-and-set, and returns its result. Writes only if the value has changed.
+    /// Applies `change` to a record by compare-and-set, and returns its result. Writes only if the
+    /// value has changed.
     pub(crate) async fn update<T, R>(
         &self,
         key: &str,

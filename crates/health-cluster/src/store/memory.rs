@@ -9,7 +9,8 @@ use crate::store::{Record, Records, Store, StoreError, Version};
 
 /// A [`Store`] in the memory of this process.
 ///
-/// Use it to test a service without a database. Clones share their records, so each member of a test gets a clone.
+/// Use it to test a service without a database. Clones share their records, so each member of a
+/// test gets a clone.
 ///
 /// # Examples
 ///

@@ -1,5 +1,5 @@
-//! Records as this release stores them. Add a record for each new shape, and keep the old one for a minor release: see
-//! `docs/compatibility.md`.
+//! Records as this release stores them. Add a record for each new shape, and keep the old one for a
+//! minor release: see `docs/compatibility.md`.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -10,7 +10,8 @@ use crate::driver::heartbeats::Summary;
 use crate::leader::election::LeaseRecord;
 use crate::membership::member::Heartbeat;
 
-/// Asserts that this release keeps every field of `golden`, also with an unknown field in each of the `objects`.
+/// Asserts that this release keeps every field of `golden`, also with an unknown field in each of
+/// the `objects`.
 #[track_caller]
 pub(crate) fn assert_readable<T: Serialize + DeserializeOwned>(golden: &Value, objects: &[&str]) {
     let mut later = golden.clone();

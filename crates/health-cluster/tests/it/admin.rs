@@ -15,7 +15,8 @@ use tokio::time::sleep;
 use crate::faulty_store::{Fault, FaultyStore};
 use crate::{LEASE, crash, node};
 
-/// Delays writes so that they race, and loses the response to every third write of a command or an audit entry.
+/// Delays writes so that they race, and loses the response to every third write of a command or an
+/// audit entry.
 #[derive(Default)]
 struct LossyStore {
     records: MemoryStore,

@@ -392,7 +392,8 @@ async fn join_with_short_leases(names: &[&str], store: &FaultyStore, percent: u8
     replicas
 }
 
-/// Makes the check fail on the first `count` replicas. Returns how many replicas are unready at most, from then on.
+/// Makes the check fail on the first `count` replicas. Returns how many replicas are unready at
+/// most, from then on.
 async fn most_unready(replicas: &[Replica], count: usize) -> usize {
     for replica in &replicas[..count] {
         replica.set_fails(true);

@@ -44,7 +44,8 @@ async fn three_idle_members_make_at_most_ten_calls_a_second() {
     assert!(calls <= 600, "{calls} calls in a minute");
 }
 
-/// The members start at different paused times, so their clocks disagree and their turns to read are uneven.
+/// The members start at different paused times, so their clocks disagree and their turns to read
+/// are uneven.
 #[tokio::test(start_paused = true)]
 async fn a_planned_handover_takes_less_than_half_a_second() {
     for round in 0..20 {

@@ -77,7 +77,8 @@ where
 
 /// Returns a function that blocks its thread until the sender is dropped.
 ///
-/// Use it in every call of a job, because on a busy machine the first call can be cancelled before it blocks.
+/// Use it in every call of a job, because on a busy machine the first call can be cancelled before
+/// it blocks.
 fn blocker() -> (mpsc::Sender<()>, impl Fn() + Clone + Send) {
     let (release, released) = mpsc::channel();
     let released = Arc::new(Mutex::new(released));

@@ -47,7 +47,8 @@ impl Replica {
     }
 }
 
-// In real time, a short stall of the machine lets a query time out, and that peer then counts as restarting.
+// In real time, a short stall of the machine lets a query time out, and that peer then counts as
+// restarting.
 #[tokio::test(start_paused = true)]
 async fn without_the_store_members_keep_the_budget_and_log_an_incident() {
     let log = Log::up_to(Level::WARN);

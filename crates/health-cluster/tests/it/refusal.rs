@@ -1,4 +1,5 @@
-//! Stores that can be read, but refuse writes: a standby, a full disk, or a role without a permission.
+//! Stores that can be read, but refuse writes: a standby, a full disk, or a role without a
+//! permission.
 
 use std::time::Duration;
 

@@ -65,7 +65,8 @@ impl Fleet {
     }
 
     async fn round(self, member: &str, round: Round) -> Result<(), BoxError> {
-        // A pause is computed from the wall clock, which may be a few milliseconds off the paused one.
+        // A pause is computed from the wall clock, which may be a few milliseconds off the paused
+        // one.
         let minute = (self.begin.elapsed() + SECOND).as_secs() / 60;
         self.starts
             .lock()
@@ -425,7 +426,8 @@ async fn a_short_period_stores_only_changes_and_does_not_flood_the_log() {
     }
 
     versions.dedup();
-    // The first result, the first failure, and the next success. The first start was replaced at once.
+    // The first result, the first failure, and the next success. The first start was replaced at
+    // once.
     assert_eq!(versions.len(), 3);
     assert_eq!(
         log.text().matches("no such table").count(),

@@ -1,7 +1,8 @@
 //! Checks that block: each run has a dedicated thread.
 //!
-//! A run that outlives its timeout keeps its thread, and no other run of the check starts before it ends. The threads
-//! are not those of the runtime's blocking pool, which would delay the exit of the process.
+//! A run that outlives its timeout keeps its thread, and no other run of the check starts before it
+//! ends. The threads are not those of the runtime's blocking pool, which would delay the exit of
+//! the process.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,10 +17,11 @@ use crate::isolation::catch;
 use crate::model::outcome::{IntoOutcome, Outcome};
 use crate::sync::spawn_thread;
 
-/// Creates a check from a closure that may block its thread, such as one that reads a file or calls a synchronous
-/// client.
+/// Creates a check from a closure that may block its thread, such as one that reads a file or calls
+/// a synchronous client.
 ///
-/// Each run has a dedicated thread. No new run starts while one hangs, so a check occupies at most one thread.
+/// Each run has a dedicated thread. No new run starts while one hangs, so a check occupies at most
+/// one thread.
 ///
 /// # Examples
 ///

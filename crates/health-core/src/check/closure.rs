@@ -22,13 +22,14 @@ where
 
 /// Creates a check from an async closure.
 ///
-/// The closure returns `()`, a `bool`, a [`Status`](crate::Status), an [`Outcome`], or a `Result` of one of these, and
-/// `?` works with any error. To return the `Result` of another function, write `Ok(function().await?)`. If the closure
-/// needs a value of the service, such as a connection pool, use [`check_fn_with_state`].
+/// The closure returns `()`, a `bool`, a [`Status`](crate::Status), an [`Outcome`], or a `Result`
+/// of one of these, and `?` works with any error. To return the `Result` of another function, write
+/// `Ok(function().await?)`. If the closure needs a value of the service, such as a connection pool,
+/// use [`check_fn_with_state`].
 ///
 /// The closure runs on the service's runtime, so it must not block. For code that blocks, use
-/// [`blocking_fn`](crate::blocking_fn). Use it for files too: on a hung mount, each abandoned `tokio::fs` call keeps a
-/// thread of the service's blocking pool.
+/// [`blocking_fn`](crate::blocking_fn). Use it for files too: on a hung mount, each abandoned
+/// `tokio::fs` call keeps a thread of the service's blocking pool.
 ///
 /// # Examples
 ///
@@ -57,9 +58,9 @@ where
 
 /// Creates a check from an async closure that gets a clone of `state` for each run.
 ///
-/// Use it to check a connection pool, a client, or anything in an `Arc`. The closure returns the same types as that of
-/// [`check_fn`]. If it shares a client with the service, its calls must be safe to drop at the
-/// [timeout](crate::CheckExt::timeout).
+/// Use it to check a connection pool, a client, or anything in an `Arc`. The closure returns the
+/// same types as that of [`check_fn`]. If it shares a client with the service, its calls must be
+/// safe to drop at the [timeout](crate::CheckExt::timeout).
 ///
 /// # Examples
 ///

@@ -7,8 +7,8 @@ use crate::integration::duration;
 use crate::model::spec::Spec;
 use crate::model::status::Impact;
 
-/// The options of a check as the service's configuration gives them. Deserialize it with the `deserialize` feature, and
-/// pass it to [`CheckExt::configure`](crate::CheckExt::configure).
+/// The options of a check as the service's configuration gives them. Deserialize it with the
+/// `deserialize` feature, and pass it to [`CheckExt::configure`](crate::CheckExt::configure).
 ///
 /// A missing key keeps the value that the code or the check has set. An unknown key is an error.
 ///

@@ -10,8 +10,8 @@ use crate::sanitize::error_chain;
 
 /// A check together with its options, as [`Health::register`](crate::Health::register) takes it.
 ///
-/// [`CheckExt`](crate::CheckExt) sets the options. Ready-made checks convert into a registration, each with its own
-/// defaults.
+/// [`CheckExt`](crate::CheckExt) sets the options. Ready-made checks convert into a registration,
+/// each with its own defaults.
 #[must_use = "a registration does nothing until it is registered"]
 pub struct Registration {
     pub(crate) spec: Spec,
@@ -20,10 +20,11 @@ pub struct Registration {
 }
 
 impl Registration {
-    /// Creates a registration for a custom [`Check`]. For a closure, use [`check_fn`](crate::check_fn).
+    /// Creates a registration for a custom [`Check`]. For a closure, use
+    /// [`check_fn`](crate::check_fn).
     ///
-    /// By default the check is non-critical, counts for health and readiness, and runs every 5 s with a timeout of 5 s.
-    /// A name consists of 1 to 64 of the characters `a-z A-Z 0-9 - _ . :`.
+    /// By default the check is non-critical, counts for health and readiness, and runs every 5 s
+    /// with a timeout of 5 s. A name consists of 1 to 64 of the characters `a-z A-Z 0-9 - _ . :`.
     pub fn new(name: impl Into<String>, check: impl Check) -> Self {
         Self {
             spec: Spec {
@@ -46,10 +47,11 @@ impl Registration {
         &self.check
     }
 
-    /// Marks the options as invalid, so that [`Health::register`](crate::Health::register) fails with `problem`. If
-    /// this is called several times, the first problem is reported.
+    /// Marks the options as invalid, so that [`Health::register`](crate::Health::register) fails
+    /// with `problem`. If this is called several times, the first problem is reported.
     ///
-    /// Use it for a reusable check that is built on a closure. A type that implements [`Check`] has [`Check::validate`].
+    /// Use it for a reusable check that is built on a closure. A type that implements [`Check`] has
+    /// [`Check::validate`].
     ///
     /// # Examples
     ///
@@ -65,8 +67,8 @@ impl Registration {
         self
     }
 
-    /// Replaces the check by the one that `wrap` makes from it, and keeps the options. Use it to adjust the results of
-    /// a ready-made check.
+    /// Replaces the check by the one that `wrap` makes from it, and keeps the options. Use it to
+    /// adjust the results of a ready-made check.
     ///
     /// # Examples
     ///

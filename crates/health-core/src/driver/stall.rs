@@ -18,14 +18,15 @@ const TICK: Duration = Duration::from_secs(1);
 /// How many changes may wait for a blocked log. Later ones are not logged.
 const MAX_PENDING_LOGS: usize = 64;
 
-/// Watches `runtime` until the node stops or is dropped. Only the first call for a node has an effect.
+/// Watches `runtime` until the node stops or is dropped. Only the first call for a node has an
+/// effect.
 ///
-/// A thread spawns an empty task on the runtime once a second. If that task has not run for 3 s while the node is
-/// running, readiness fails; after 10 s liveness fails too. The thread counts its own ticks, so a suspended process
-/// is not mistaken for a stall.
+/// A thread spawns an empty task on the runtime once a second. If that task has not run for 3 s
+/// while the node is running, readiness fails; after 10 s liveness fails too. The thread counts its
+/// own ticks, so a suspended process is not mistaken for a stall.
 ///
-/// The task also wakes a parked thread of the runtime. Otherwise one task that blocks its thread can stop all timers
-/// of an idle runtime (tokio-rs/tokio#4730).
+/// The task also wakes a parked thread of the runtime. Otherwise one task that blocks its thread
+/// can stop all timers of an idle runtime (tokio-rs/tokio#4730).
 ///
 /// # Errors
 ///
@@ -50,7 +51,8 @@ pub fn watch_runtime(health: &Health, runtime: Handle) -> io::Result<()> {
     })
 }
 
-/// How long the [watched](watch_runtime) runtime has not responded, in whole seconds. Zero if none is watched.
+/// How long the [watched](watch_runtime) runtime has not responded, in whole seconds. Zero if none
+/// is watched.
 pub fn runtime_stall(health: &Health) -> Duration {
     let ticks = health.shared().stalled_ticks.get();
     TICK * ticks.map_or(0, |ticks| ticks.load(Ordering::Relaxed))

@@ -88,8 +88,8 @@ impl Tasks {
         tasks
     }
 
-    /// Aborts the tasks and waits until they have ended, but at most for `timeout`: a task that blocks its
-    /// thread cannot be aborted.
+    /// Aborts the tasks and waits until they have ended, but at most for `timeout`: a task that
+    /// blocks its thread cannot be aborted.
     pub(crate) async fn end(mut self, timeout: Duration) {
         let _ = tokio::time::timeout(timeout, self.running.shutdown()).await;
     }

@@ -1,7 +1,7 @@
 //! Decides which changes the log and the timeline tell. Events are not filtered.
 //!
-//! A change is told at once, unless only a pending first result caused it. What flaps is summarized, and its last
-//! state is always told.
+//! A change is told at once, unless only a pending first result caused it. What flaps is
+//! summarized, and its last state is always told.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -73,7 +73,8 @@ impl Engine {
                     filter.skip();
                     continue;
                 }
-                // Readiness and liveness only decide whether to send traffic, and whether to restart.
+                // Readiness and liveness only decide whether to send traffic, and whether to
+                // restart.
                 _ if verdict.passing => NodeStatus::Healthy,
                 (Probe::Live, _) => NodeStatus::Unhealthy,
                 (_, status) => status,
@@ -142,7 +143,8 @@ impl Engine {
 fn check_change(check: &mut Entry, node: &Node, now: Now) -> Option<Change> {
     let state = &check.state;
     let ends_with_node = match node.lifecycle {
-        // A `main` that fails early drops its reporters. If the node starts after all, they are told then.
+        // A `main` that fails early drops its reporters. If the node starts after all, they are
+        // told then.
         Lifecycle::Starting => !node.is_started && state.cause == Cause::Dropped,
         Lifecycle::Running => false,
         Lifecycle::Stopping => state.cause == Cause::Dropped,

@@ -2,8 +2,9 @@
 //!
 //! 1. the latest result;
 //! 2. the status after the thresholds, which changes only when enough results in a row agree;
-//! 3. how it [counts](Entry::counts) for the node: with that status while the result is valid, and usually as unknown
-//!    otherwise. A missed heartbeat counts as unhealthy, and a check in its grace period does not count.
+//! 3. how it [counts](Entry::counts) for the node: with that status while the result is valid, and
+//!    usually as unknown otherwise. A missed heartbeat counts as unhealthy, and a check in its
+//!    grace period does not count.
 //!
 //! [`Validity`] decides between those cases. The [`CheckState`] only shows these parts to readers.
 //!
@@ -24,16 +25,17 @@
 //! | other critical check with a probe | its first result, even an unhealthy one | depends only on the lifecycle |
 //! | any other check | never awaited | depends only on the lifecycle |
 //!
-//! A pending check counts as unknown, except during a grace period, when it does not count at all. Every pending
-//! check is in its grace period until `Health::start` is called. A check that is added or enabled on a running node
-//! gets one too, unless it is awaited or replaces a failing check.
+//! A pending check counts as unknown, except during a grace period, when it does not count at all.
+//! Every pending check is in its grace period until `Health::start` is called. A check that is
+//! added or enabled on a running node gets one too, unless it is awaited or replaces a failing
+//! check.
 //!
-//! A [waiting](CheckState::is_waiting) check shows the same cause as a pending one, but has a result. It counts as
-//! unhealthy, except for liveness.
+//! A [waiting](CheckState::is_waiting) check shows the same cause as a pending one, but has a
+//! result. It counts as unhealthy, except for liveness.
 //!
-//! The lifecycle changes from `Starting` to `Running` as soon as `Health::start` was called and no check is awaited.
-//! The startup probe fails until then. The lifecycle never goes back: a check that is awaited later fails the probes
-//! as shown above, and the node stays `Running`.
+//! The lifecycle changes from `Starting` to `Running` as soon as `Health::start` was called and no
+//! check is awaited. The startup probe fails until then. The lifecycle never goes back: a check
+//! that is awaited later fails the probes as shown above, and the node stays `Running`.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -53,8 +55,8 @@ use super::schedule::Schedule;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Key(pub(super) u64);
 
-/// If a heartbeat's deadline is noticed this late, the whole process was suspended. The reporter then gets another
-/// heartbeat period.
+/// If a heartbeat's deadline is noticed this late, the whole process was suspended. The reporter
+/// then gets another heartbeat period.
 const SUSPENSION: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
@@ -68,7 +70,8 @@ pub(super) struct Entry {
     validity: Validity,
     /// When the validity ends, unless a result or a heartbeat arrives.
     deadline: Moment,
-    /// Whether any result was healthy or degraded. A check that replaces this one inherits it; a reporter does not.
+    /// Whether any result was healthy or degraded. A check that replaces this one inherits it; a
+    /// reporter does not.
     pub(super) has_passed: bool,
 
     /// The snapshot that readers see.
@@ -95,8 +98,8 @@ enum Validity {
     Pending { has_grace: bool },
     /// The latest result counts.
     Valid,
-    /// The latest result is too old, or the first one is late. A heartbeat that was missed during a suspension of the
-    /// process counts as this too.
+    /// The latest result is too old, or the first one is late. A heartbeat that was missed during a
+    /// suspension of the process counts as this too.
     Expired,
     /// A reporter has missed its heartbeat, and counts as unhealthy.
     MissedHeartbeat,
@@ -173,8 +176,9 @@ impl Entry {
         }
     }
 
-    /// The score, from 0 to 1. Runs are samples over time, so their mean describes the recent past. A reporter may
-    /// report only changes: the mean of its reports would keep an old failure forever, and hide a lasting one.
+    /// The score, from 0 to 1. Runs are samples over time, so their mean describes the recent past.
+    /// A reporter may report only changes: the mean of its reports would keep an old failure
+    /// forever, and hide a lasting one.
     pub(super) fn score(&self) -> f64 {
         match self.counts() {
             Counts::As(status) if self.is_reporter() => history::score_of(status),
@@ -195,8 +199,9 @@ impl Entry {
         self.spec.probes.contains(Probe::Startup)
     }
 
-    /// Whether the node is shown as starting because of this check. A critical check that has failed makes the node
-    /// unhealthy instead, and the startup probe passes: a restart would not repair a dependency.
+    /// Whether the node is shown as starting because of this check. A critical check that has
+    /// failed makes the node unhealthy instead, and the startup probe passes: a restart would not
+    /// repair a dependency.
     pub(super) fn is_awaited(&self) -> bool {
         if !self.enabled || self.has_passed {
             return false;
@@ -214,7 +219,8 @@ impl Entry {
         }
     }
 
-    /// The period within which a reporter must report again. There is none after it has announced its end.
+    /// The period within which a reporter must report again. There is none after it has announced
+    /// its end.
     fn heartbeat(&self) -> Option<Duration> {
         let is_expected = self.is_reporter() && self.ending().is_none();
         self.spec.max_age.filter(|_| is_expected)
@@ -261,7 +267,8 @@ impl Entry {
     /// Enables or disables the check, and drops the results that must not count afterwards.
     pub(super) fn set_enabled(&mut self, enabled: bool, now: Moment) {
         self.enabled = enabled;
-        // A disabled reporter can still freeze its report. One whose report never expires may never report again.
+        // A disabled reporter can still freeze its report. One whose report never expires may never
+        // report again.
         let never_expires = self.is_valid() && self.deadline == Moment::NEVER;
         if self.is_reporter() && (!enabled || never_expires) {
             return;
@@ -277,7 +284,8 @@ impl Entry {
         }
     }
 
-    /// Records a result. `latency` is that of a check's run, and `ending` overrides the status of a reporter.
+    /// Records a result. `latency` is that of a check's run, and `ending` overrides the status of a
+    /// reporter.
     pub(super) fn record(
         &mut self,
         result: Sanitized,
@@ -298,7 +306,8 @@ impl Entry {
             outcome.message = format!("slow: took {took:.1?}, limit {limit:?}").into();
         }
         if !self.is_valid() || self.state.is_waiting() {
-            // Thresholds protect a known status. Without one, as after a wait for evidence, the result applies at once.
+            // Thresholds protect a known status. Without one, as after a wait for evidence, the
+            // result applies at once.
             self.hysteresis = Hysteresis::default();
         }
         self.hysteresis = self

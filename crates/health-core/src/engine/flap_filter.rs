@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use crate::model::moment::Moment;
 
-/// Changes belong to one burst while they are less than this apart. It is also the time between two summaries.
+/// Changes belong to one burst while they are less than this apart. It is also the time between two
+/// summaries.
 const WINDOW: Duration = Duration::from_secs(10);
 /// This many changes of a burst are told at once. With the next one the status counts as flapping.
 const MAX_BURST: u32 = 6;
@@ -41,8 +42,9 @@ impl<S: Copy + PartialEq> FlapFilter<S> {
         self.told_at.is_none()
     }
 
-    /// Records the present status. If that is to be told now, returns the status that was told last and the number of
-    /// changes since. Call it for each change, and when a summary is [due](Self::due).
+    /// Records the present status. If that is to be told now, returns the status that was told last
+    /// and the number of changes since. Call it for each change, and when a summary is
+    /// [due](Self::due).
     pub(super) fn observe(&mut self, status: S, now: Moment) -> Option<(S, u32)> {
         if status != self.present {
             let is_same_burst = now.since(self.changed_at) < WINDOW;
@@ -71,7 +73,8 @@ impl<S: Copy + PartialEq> FlapFilter<S> {
         }
     }
 
-    /// Passes over a status that is not worth telling. The next one is compared with the status that was told last.
+    /// Passes over a status that is not worth telling. The next one is compared with the status
+    /// that was told last.
     pub(super) fn skip(&mut self) {
         self.present = self.told;
         self.untold = 0;
@@ -87,8 +90,8 @@ impl<S: Copy + PartialEq> FlapFilter<S> {
 mod tests {
     use super::*;
 
-    /// Observes one status per second: `.` repeats the last one, `?` is skipped, and `!` resets the filter. Returns
-    /// what is told, as second, previous status, status and number of changes.
+    /// Observes one status per second: `.` repeats the last one, `?` is skipped, and `!` resets the
+    /// filter. Returns what is told, as second, previous status, status and number of changes.
     fn told(statuses: &str) -> String {
         let mut filter = FlapFilter::new('h');
         let mut status = 'h';

@@ -52,8 +52,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Every check that a group lists must be registered. A critical group cannot list a critical group, because
-    /// in a cycle they would keep each other healthy.
+    /// Every check that a group lists must be registered. A critical group cannot list a critical
+    /// group, because in a cycle they would keep each other healthy.
     pub(super) fn check_members(&self, group: &Group) -> Result<(), Error> {
         let Members::Listed(names) = &group.members else {
             return Ok(());
@@ -96,7 +96,8 @@ impl Engine {
         }
     }
 
-    /// The index of a critical group's reporter, and the group's result if it differs from the latest one.
+    /// The index of a critical group's reporter, and the group's result if it differs from the
+    /// latest one.
     fn new_result(&self, entry: &GroupEntry) -> Option<(usize, Sanitized)> {
         let mut checks = self.checks.iter().enumerate();
         let key = entry.check?;

@@ -25,7 +25,8 @@ pub(super) enum Scope<'a> {
 /// The names of the checks that count as healthy whatever they report, as in `/readyz?exclude=db`.
 pub(crate) type Excluded = BTreeSet<String>;
 
-/// The verdict of `scope`. The state of the node comes first; while the node is running, the checks decide.
+/// The verdict of `scope`. The state of the node comes first; while the node is running, the checks
+/// decide.
 pub(super) fn judge(
     checks: &[Entry],
     node: &Node,
@@ -122,10 +123,11 @@ fn passes_startup(checks: &[Entry], node: &Node) -> bool {
     node.was_running && !startup_checks.any(Entry::is_awaited)
 }
 
-/// The result that a critical group reports to the node; `None` while it waits for results of its members.
+/// The result that a critical group reports to the node; `None` while it waits for results of its
+/// members.
 ///
-/// Before the group has passed once, it waits as long as members without a result would fail it. Afterwards it waits
-/// only for members in their grace period, and only if they can save it.
+/// Before the group has passed once, it waits as long as members without a result would fail it.
+/// Afterwards it waits only for members in their grace period, and only if they can save it.
 pub(super) fn judge_critical_group(
     checks: &[Entry],
     group: &Group,
@@ -135,7 +137,8 @@ pub(super) fn judge_critical_group(
     let counted = inputs(checks, scope, &Excluded::new());
     let in_grace = members(checks, scope).count() - counted.len();
     let needs_results = if has_passed {
-        // A quorum of 2 has one healthy member, and the other one was just replaced: keep the last result.
+        // A quorum of 2 has one healthy member, and the other one was just replaced: keep the last
+        // result.
         let is_undecided = counted.is_empty() || fails(group, &counted);
         in_grace > 0
             && is_undecided
@@ -144,7 +147,8 @@ pub(super) fn judge_critical_group(
                 &with_assumed(&counted, in_grace, Some(Status::Healthy)),
             )
     } else {
-        // A quorum of 2 has one healthy member, and the other one has not run yet: the node is still starting.
+        // A quorum of 2 has one healthy member, and the other one has not run yet: the node is
+        // still starting.
         let all = with_assumed(&counted, in_grace, None);
         all.iter().any(|input| input.status.is_none()) && fails(group, &all)
     };
@@ -154,7 +158,8 @@ pub(super) fn judge_critical_group(
     Some(aggregate_group(checks, group, &Excluded::new()))
 }
 
-/// The cause of a critical group's result. A group that fails only because of waiting members is waiting too.
+/// The cause of a critical group's result. A group that fails only because of waiting members is
+/// waiting too.
 pub(super) fn group_cause(checks: &[Entry], group: &Group) -> Cause {
     let waiting = checks.iter().filter(|check| check.state.is_waiting());
     let waiting: Excluded = waiting.map(|check| check.name().to_owned()).collect();
@@ -198,7 +203,8 @@ fn aggregate(aggregation: Aggregation, inputs: &[Input<'_>]) -> (Status, Arc<str
     )
 }
 
-/// The checks that belong to `scope`, each with its impact there. Disabled and informational checks belong to none.
+/// The checks that belong to `scope`, each with its impact there. Disabled and informational checks
+/// belong to none.
 pub(super) fn members<'a>(
     checks: &'a [Entry],
     scope: Scope<'a>,

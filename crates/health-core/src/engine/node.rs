@@ -7,7 +7,8 @@ use crate::model::moment::Moment;
 use crate::model::readiness::ReadinessOverride;
 use crate::model::status::{Lifecycle, Probe};
 
-/// How long the application's runtime may be stalled before readiness fails, and before liveness does.
+/// How long the application's runtime may be stalled before readiness fails, and before liveness
+/// does.
 const READINESS_STALL: Duration = Duration::from_secs(3);
 const LIVENESS_STALL: Duration = Duration::from_secs(10);
 
@@ -23,9 +24,11 @@ pub(crate) enum MaintenanceSource {
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) lifecycle: Lifecycle,
-    /// Whether `Health::start` was called. The lifecycle stays `Starting` after that while a check is awaited.
+    /// Whether `Health::start` was called. The lifecycle stays `Starting` after that while a check
+    /// is awaited.
     pub(super) is_started: bool,
-    /// Whether the lifecycle has ever been `Running`. A node that stops while it is starting skips that stage.
+    /// Whether the lifecycle has ever been `Running`. A node that stops while it is starting skips
+    /// that stage.
     pub(super) was_running: bool,
     /// From this moment on, liveness of a stopping node fails.
     pub(super) shutdown_deadline: Moment,
@@ -53,7 +56,8 @@ impl Node {
         self.maintenance.iter().any(Option::is_some)
     }
 
-    /// The maintenance or stall that fails a probe whatever the checks report. `None` stands for a group.
+    /// The maintenance or stall that fails a probe whatever the checks report. `None` stands for a
+    /// group.
     pub(super) fn overriding(&self, probe: Option<Probe>) -> Option<ReadinessOverride> {
         let limit = match (probe, self.maintenance.iter().flatten().next()) {
             (Some(Probe::Health | Probe::Ready), Some(reason)) => {

@@ -29,8 +29,8 @@ impl Engine {
             .passing
     }
 
-    /// The verdict of a group; `None` if there is none of that name. If the group fails, it is judged again with the
-    /// `excluded` checks as healthy.
+    /// The verdict of a group; `None` if there is none of that name. If the group fails, it is
+    /// judged again with the `excluded` checks as healthy.
     pub(crate) fn group_verdict_without(
         &self,
         name: &str,
@@ -100,7 +100,8 @@ impl Engine {
         Some(ReadinessOverride::KeptReady(reason))
     }
 
-    /// The report on a group, derived from the report on the node; `None` if there is none of that name.
+    /// The report on a group, derived from the report on the node; `None` if there is none of that
+    /// name.
     pub(crate) fn group_report(&mut self, name: &str, now: Now) -> Option<Arc<Report>> {
         let node = self.node_report(now);
         let verdict = self.verdicts.groups.get(name)?;

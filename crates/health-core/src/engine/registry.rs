@@ -58,7 +58,8 @@ impl Engine {
         }
     }
 
-    /// Replaces the check of the same name, and drops its results. Also returns the key of the old check.
+    /// Replaces the check of the same name, and drops its results. Also returns the key of the old
+    /// check.
     pub(crate) fn replace(&mut self, spec: Spec, now: Now) -> Result<(Key, Added), Error> {
         spec.validate(false)?;
         match self.entry(&spec.name) {
@@ -107,7 +108,8 @@ impl Engine {
 
     /// Plans the first run of a check and expects its result, if the node was started.
     ///
-    /// A check that is added to a running node has a grace period, unless it replaces a failing check.
+    /// A check that is added to a running node has a grace period, unless it replaces a failing
+    /// check.
     pub(super) fn expect_result(&mut self, index: usize, replaces_failure: bool, now: Now) {
         let entry = self.checks.get_mut(index);
         if let Some(entry) = entry.filter(|entry| entry.enabled && self.node.is_started) {
@@ -158,8 +160,8 @@ impl Engine {
         Ok(())
     }
 
-    /// With a reason, the failure of a critical check only degrades the node. Liveness and groups do not
-    /// change.
+    /// With a reason, the failure of a critical check only degrades the node. Liveness and groups
+    /// do not change.
     pub(crate) fn keep_ready(&mut self, name: &str, reason: Option<KeptReady>, now: Now) {
         let entry = self.checks.iter_mut().find(|entry| entry.name() == name);
         if let Some(entry) = entry.filter(|entry| entry.state.kept_ready != reason) {

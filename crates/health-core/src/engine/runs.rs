@@ -76,7 +76,8 @@ impl Engine {
         let Some((_, entry)) = self.by_key(key) else {
             return NextStep::Exit;
         };
-        // A check that was disabled during the run may have no result. Enabling it plans its first run.
+        // A check that was disabled during the run may have no result. Enabling it plans its first
+        // run.
         if entry.has_result() {
             let schedule = &mut entry.schedule;
             schedule.plan_next_run(&entry.spec, entry.hysteresis, seed, run.began, now.mono);
@@ -88,7 +89,8 @@ impl Engine {
         }
     }
 
-    /// Records a timeout for each run whose task is blocked and cannot report it. Returns the indices of their checks.
+    /// Records a timeout for each run whose task is blocked and cannot report it. Returns the
+    /// indices of their checks.
     pub(super) fn time_out_overdue_runs(&mut self, now: Now) -> Vec<usize> {
         let mut timed_out = Vec::new();
         for (index, entry) in self.checks.iter_mut().enumerate() {
@@ -199,7 +201,8 @@ impl Engine {
         }
         let schedule = &mut entry.schedule;
         if schedule.waiting.len() == schedule.waiting.capacity() {
-            // Removes callers that no longer wait. Otherwise they would accumulate while a check hangs.
+            // Removes callers that no longer wait. Otherwise they would accumulate while a check
+            // hangs.
             schedule.waiting.retain(|sender| !sender.is_closed());
         }
         let (sender, receiver) = oneshot::channel();

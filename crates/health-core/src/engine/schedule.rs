@@ -38,8 +38,8 @@ pub(super) struct Schedule {
     /// Wakes the task of the check when the schedule changes.
     pub(super) wake: Arc<Notify>,
     started_runs: u64,
-    /// How many runs in a row have left the status unhealthy. A success below the threshold counts too, so that a
-    /// flapping check backs off.
+    /// How many runs in a row have left the status unhealthy. A success below the threshold counts
+    /// too, so that a flapping check backs off.
     unhealthy_runs: u32,
 }
 
@@ -70,7 +70,8 @@ impl Schedule {
     pub(super) fn plan_first_run(&mut self, spec: &Spec, seed: u64, now: Moment) {
         let jitter = jitter(seed, self.started_runs, spec.jitter);
         self.starts_at = now.after(spec.initial_delay).after(jitter);
-        // A run from before the check was disabled may still hang. It times out in place of the first one.
+        // A run from before the check was disabled may still hang. It times out in place of the
+        // first one.
         if let Some(run) = &mut self.run {
             let deadline = now.after(spec.initial_delay).after(spec.timeout);
             run.overdue_at = deadline.after(TIMEOUT_GRACE);
@@ -90,8 +91,8 @@ impl Schedule {
         deadline
     }
 
-    /// Plans the run after one that `began` and has ended `now`. It comes earlier than the next slot if the result
-    /// has to be confirmed, or the check is unhealthy.
+    /// Plans the run after one that `began` and has ended `now`. It comes earlier than the next
+    /// slot if the result has to be confirmed, or the check is unhealthy.
     pub(super) fn plan_next_run(
         &mut self,
         spec: &Spec,
@@ -124,8 +125,8 @@ impl Schedule {
 
     /// Abandons the run in progress if it is overdue, and returns it as it was before.
     ///
-    /// The run is overdue again an interval from `now`. Missed intervals are skipped, so a suspension of the process
-    /// adds one timeout at most.
+    /// The run is overdue again an interval from `now`. Missed intervals are skipped, so a
+    /// suspension of the process adds one timeout at most.
     pub(super) fn time_out_run(&mut self, spec: &Spec, now: Moment) -> Option<Run> {
         let run = self.run.as_mut().filter(|run| run.overdue_at <= now)?;
         let before = *run;
@@ -169,8 +170,9 @@ fn next_slot(index: u64, interval: Duration, now: Moment) -> Moment {
     Moment(periods.saturating_mul(interval).saturating_add(offset))
 }
 
-/// The pause before a check is retried, if its status has been unhealthy for `runs` runs: 1 s, doubling up to a
-/// minute. `None` if the check runs as scheduled, because it is not unhealthy or the pause has reached its interval.
+/// The pause before a check is retried, if its status has been unhealthy for `runs` runs: 1 s,
+/// doubling up to a minute. `None` if the check runs as scheduled, because it is not unhealthy or
+/// the pause has reached its interval.
 fn backoff(runs: u32, interval: Duration) -> Option<Duration> {
     let pause = Duration::from_secs(2_u64.saturating_pow(runs.checked_sub(1)?)).min(MAX_BACKOFF);
     (pause < interval).then_some(pause)

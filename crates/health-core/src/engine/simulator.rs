@@ -1,7 +1,8 @@
 //! Tests the engine with random schedules, without a runtime and without a clock.
 //!
-//! A schedule registers checks and reporters, lets them fail, hang and answer late, and starts and stops the node.
-//! After each step, the engine must agree with a model that keeps its own statuses and lifecycle.
+//! A schedule registers checks and reporters, lets them fail, hang and answer late, and starts and
+//! stops the node. After each step, the engine must agree with a model that keeps its own statuses
+//! and lifecycle.
 
 mod invariants;
 mod model;
@@ -24,7 +25,8 @@ fn marathon() {
     run(1_000_000);
 }
 
-/// Runs schedules, on all processors. `HEALTH_SIM_RUNS` sets their number, `HEALTH_SIM_SEED` the first seed.
+/// Runs schedules, on all processors. `HEALTH_SIM_RUNS` sets their number, `HEALTH_SIM_SEED` the
+/// first seed.
 fn run(default_runs: u64) {
     let variable = |name: &str, default| match std::env::var(name) {
         Ok(value) => value.parse().expect(name),

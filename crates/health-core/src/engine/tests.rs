@@ -111,8 +111,9 @@ impl Engine {
         key
     }
 
-    /// Takes one step per second on the `part` reporter: `h` healthy, `u` unhealthy, `s` stopping, `d` dropped,
-    /// `b` a heartbeat, `-` disabled, `+` enabled, `!` the shutdown of the node, `.` nothing.
+    /// Takes one step per second on the `part` reporter: `h` healthy, `u` unhealthy, `s` stopping,
+    /// `d` dropped, `b` a heartbeat, `-` disabled, `+` enabled, `!` the shutdown of the node, `.`
+    /// nothing.
     fn play(&mut self, heartbeat: Option<u64>, steps: &str) {
         let spec = spec("part", |spec| spec.max_age = heartbeat.map(secs));
         let key = self.register_reporter(spec, at(0)).unwrap();
@@ -282,8 +283,9 @@ fn lock(down: u32) -> Spec {
     spec
 }
 
-/// Plays a check whose run hangs, one step per second: `.` nothing, `z` the process is suspended, `r` the run returns
-/// healthy, `p` a new run passes, `?` a run is requested, `-` disabled, `+` enabled, `!` the node stops.
+/// Plays a check whose run hangs, one step per second: `.` nothing, `z` the process is suspended,
+/// `r` the run returns healthy, `p` a new run passes, `?` a run is requested, `-` disabled, `+`
+/// enabled, `!` the node stops.
 ///
 /// Compares the number of timeouts after each step, and liveness: `x` where it fails.
 fn assert_hang(down: u32, [steps, expected_timeouts, expected_liveness]: [&str; 3]) {

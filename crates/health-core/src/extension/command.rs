@@ -47,9 +47,9 @@ impl CommandError {
 type Execution = Pin<Box<dyn Future<Output = Result<Value, CommandError>> + Send>>;
 type Summarize = dyn Fn(&Value) -> Option<Summary> + Send + Sync;
 
-/// A command that `health-http`'s admin service offers. The service authenticates the operator, checks the role,
-/// and writes the audit log. In a cluster, the page shows the command's name. If the command fails,
-/// the page shows only "failed", and never the error.
+/// A command that `health-http`'s admin service offers. The service authenticates the operator,
+/// checks the role, and writes the audit log. In a cluster, the page shows the command's name. If
+/// the command fails, the page shows only "failed", and never the error.
 ///
 /// **Experimental**, like `health-http`'s `admin` feature: it may change in any minor release.
 ///
@@ -76,8 +76,8 @@ pub struct Command {
 }
 
 impl Command {
-    /// Creates a command that calls `handler` with the operator's name and the arguments, which are a JSON object.
-    /// Return it from [`Extension::commands`](super::Extension::commands).
+    /// Creates a command that calls `handler` with the operator's name and the arguments, which are
+    /// a JSON object. Return it from [`Extension::commands`](super::Extension::commands).
     pub fn new<A, R, F>(
         name: &'static str,
         role: Role,
@@ -115,8 +115,8 @@ impl Command {
         self.role
     }
 
-    /// Lets the command run while the audit log fails, if `condition` holds for its arguments. It is then recorded
-    /// afterwards. By default the command is refused.
+    /// Lets the command run while the audit log fails, if `condition` holds for its arguments. It
+    /// is then recorded afterwards. By default the command is refused.
     #[must_use]
     pub fn urgent_if(mut self, condition: impl Fn(&Value) -> bool + Send + Sync + 'static) -> Self {
         self.is_urgent = Arc::new(condition);
@@ -129,8 +129,8 @@ impl Command {
         (self.is_urgent)(arguments)
     }
 
-    /// Sets how the page names the action and its subject. By default it shows the command's name and the member that
-    /// has received the command.
+    /// Sets how the page names the action and its subject. By default it shows the command's name
+    /// and the member that has received the command.
     #[doc(hidden)]
     #[must_use]
     pub fn summarized_by<A: DeserializeOwned>(
@@ -141,14 +141,15 @@ impl Command {
         self
     }
 
-    /// The result of [`summarized_by`](Self::summarized_by); `None` if it is not set, or the arguments are invalid.
+    /// The result of [`summarized_by`](Self::summarized_by); `None` if it is not set, or the
+    /// arguments are invalid.
     #[doc(hidden)]
     pub fn summary(&self, arguments: &Value) -> Option<Summary> {
         (self.summarize)(arguments)
     }
 
-    /// Runs the handler without a role check or an audit entry, for example in a unit test. Cancel safe if the handler
-    /// is.
+    /// Runs the handler without a role check or an audit entry, for example in a unit test. Cancel
+    /// safe if the handler is.
     ///
     /// # Errors
     ///

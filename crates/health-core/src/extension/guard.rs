@@ -5,8 +5,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use thiserror::Error;
 
-/// Vetoes a shutdown that a critical failure would begin, but not one that a signal begins. Use a guard for a
-/// disruption budget, or a switch for operators.
+/// Vetoes a shutdown that a critical failure would begin, but not one that a signal begins. Use a
+/// guard for a disruption budget, or a switch for operators.
 ///
 /// A timeout and a panic are vetoes too. After a veto the node keeps running, and the guard is
 /// asked again later. A veto does not affect readiness: the failing check keeps the node unready by

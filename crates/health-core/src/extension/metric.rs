@@ -45,8 +45,8 @@ pub struct MetricSample {
 }
 
 impl Metric {
-    /// Creates a gauge, for a value that rises and falls. Add samples with [`value`](Self::value) or
-    /// [`series`](Self::series).
+    /// Creates a gauge, for a value that rises and falls. Add samples with [`value`](Self::value)
+    /// or [`series`](Self::series).
     pub fn gauge(name: &'static str, help: &'static str) -> Self {
         Self {
             name,
@@ -69,7 +69,8 @@ impl Metric {
         self.series([], [([""; 0], value.into())])
     }
 
-    /// Adds a sample for each item of `series`: the values of the `labels`, and the value of the sample.
+    /// Adds a sample for each item of `series`: the values of the `labels`, and the value of the
+    /// sample.
     pub fn series<const N: usize>(
         mut self,
         labels: [&'static str; N],

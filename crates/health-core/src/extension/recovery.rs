@@ -12,7 +12,8 @@ use crate::model::status::Status;
 ///
 /// A closure is an action. So is `health-shutdown`'s `Shutdown`, which restarts the process.
 ///
-/// **Experimental**, like `health-cluster`'s `recovery` feature: it may change in any minor release.
+/// **Experimental**, like `health-cluster`'s `recovery` feature: it may change in any minor
+/// release.
 #[async_trait]
 pub trait RecoveryAction: Send + Sync + 'static {
     /// Responds to `symptom`. The future is dropped at a timeout, so it must not block its thread.
@@ -36,7 +37,8 @@ where
 
 /// The reason for a [`RecoveryAction`].
 ///
-/// **Experimental**, like `health-cluster`'s `recovery` feature: it may change in any minor release.
+/// **Experimental**, like `health-cluster`'s `recovery` feature: it may change in any minor
+/// release.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Symptom {

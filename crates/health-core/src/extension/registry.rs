@@ -22,15 +22,17 @@ use crate::sync::lock;
 /// Adds metrics, JSON, commands or sections of the page to a node. Attach it with
 /// [`Health::attach`](crate::Health::attach), and implement the methods that you need.
 ///
-/// Readers call the methods on demand, so the methods must not block. The node redacts their results and catches their
-/// panics. Probes never call an extension: to affect the node's health, register a check.
+/// Readers call the methods on demand, so the methods must not block. The node redacts their
+/// results and catches their panics. Probes never call an extension: to affect the node's health,
+/// register a check.
 #[async_trait]
 pub trait Extension: Any + Send + Sync {
     /// Sets the fields of `state` that this extension knows.
     #[doc(hidden)]
     fn state(&self, _state: &mut ExtensionState) {}
 
-    /// Returns the state for other programs, which `health-http` serves at `/health/extensions/NAME`.
+    /// Returns the state for other programs, which `health-http` serves at
+    /// `/health/extensions/NAME`.
     fn json(&self) -> Option<Value> {
         None
     }
@@ -40,7 +42,8 @@ pub trait Extension: Any + Send + Sync {
         Vec::new()
     }
 
-    /// Returns tables for `health-http`'s page, one for each kind of row. A table without rows is not shown.
+    /// Returns tables for `health-http`'s page, one for each kind of row. A table without rows is
+    /// not shown.
     fn sections(&self) -> Vec<Section> {
         Vec::new()
     }
@@ -64,14 +67,16 @@ pub trait Extension: Any + Send + Sync {
         None
     }
 
-    /// How long the extension's jobs may take to return once they are asked to stop; `None` if it has no jobs.
+    /// How long the extension's jobs may take to return once they are asked to stop; `None` if it
+    /// has no jobs.
     #[doc(hidden)]
     fn drain_timeout(&self) -> Option<Duration> {
         None
     }
 
-    /// Stops the extension's jobs: waits for them, and drops those that still run after `limit`. If there is a
-    /// [`drain_timeout`](Self::drain_timeout), `health-shutdown` awaits this in [`Phase::StopServices`].
+    /// Stops the extension's jobs: waits for them, and drops those that still run after `limit`. If
+    /// there is a [`drain_timeout`](Self::drain_timeout), `health-shutdown` awaits this in
+    /// [`Phase::StopServices`].
     ///
     /// # Errors
     ///
@@ -81,7 +86,8 @@ pub trait Extension: Any + Send + Sync {
         Ok(())
     }
 
-    /// Cleans up. [`Health::stop`](crate::Health::stop) awaits this before it aborts the node's tasks.
+    /// Cleans up. [`Health::stop`](crate::Health::stop) awaits this before it aborts the node's
+    /// tasks.
     #[doc(hidden)]
     async fn stop(&self) {}
 }
@@ -92,7 +98,8 @@ pub trait Extension: Any + Send + Sync {
 pub struct ExtensionState {
     /// The phase of the shutdown in progress.
     pub shutdown_phase: Option<Phase>,
-    /// Whether a failure began the shutdown: a panic, a worker, a critical check or failed liveness.
+    /// Whether a failure began the shutdown: a panic, a worker, a critical check or failed
+    /// liveness.
     pub has_failed: bool,
     /// The greatest replication lag that the node monitors.
     pub lag: Option<Duration>,

@@ -6,7 +6,8 @@ use serde::{Serialize, Serializer};
 
 use crate::model::status::CheckStatus;
 
-/// One row of a [`Section`](super::Section). It has a name, and optionally a status, a message and fields.
+/// One row of a [`Section`](super::Section). It has a name, and optionally a status, a message and
+/// fields.
 ///
 /// # Examples
 ///
@@ -55,7 +56,8 @@ pub enum Field {
     Number(f64),
     /// A duration in seconds.
     Seconds(f64),
-    /// A point in time, shown relative to the present: `3 min ago` or `in 20 s`. JSON uses Unix milliseconds.
+    /// A point in time, shown relative to the present: `3 min ago` or `in 20 s`. JSON uses Unix
+    /// milliseconds.
     Time(#[serde(serialize_with = "unix_millis")] SystemTime),
     /// A size in bytes.
     Bytes(u64),
@@ -81,14 +83,16 @@ pub struct Series {
     pub unit: String,
     /// `[time, value]`, the oldest first.
     pub points: Vec<[f64; 2]>,
-    /// `[time, lower, expected, upper]`, the nearest first. If the bounds are equal throughout, no interval is drawn.
+    /// `[time, lower, expected, upper]`, the nearest first. If the bounds are equal throughout, no
+    /// interval is drawn.
     pub forecast: Vec<[f64; 4]>,
     /// Limits, drawn as lines, with their names.
     pub limits: Vec<(String, f64)>,
 }
 
 impl Series {
-    /// Creates a series without a forecast or limits. Each point is `[time, value]`, the oldest first.
+    /// Creates a series without a forecast or limits. Each point is `[time, value]`, the oldest
+    /// first.
     pub fn new(unit: impl Into<String>, points: Vec<[f64; 2]>) -> Self {
         Self {
             unit: unit.into(),

@@ -7,7 +7,8 @@ use crate::sanitize::{MAX_MESSAGE, sanitize_line};
 
 /// The maximum number of rows of a section.
 const MAX_ROWS: usize = 256;
-/// The maximum number of further rows that are counted one by one, because an iterator may be endless.
+/// The maximum number of further rows that are counted one by one, because an iterator may be
+/// endless.
 const MAX_COUNTED_ROWS: usize = 100_000;
 /// The maximum number of fields of a row.
 const MAX_FIELDS: usize = 16;
@@ -29,7 +30,8 @@ pub struct Section {
 }
 
 impl Section {
-    /// Creates a section with the first 256 of `rows`, and counts the others as [`dropped`](Self::dropped).
+    /// Creates a section with the first 256 of `rows`, and counts the others as
+    /// [`dropped`](Self::dropped).
     ///
     /// Unless the iterator reports its exact length, that count stops at 100,000.
     pub fn new(title: impl Into<String>, rows: impl IntoIterator<Item = Row>) -> Self {

@@ -14,7 +14,8 @@ use crate::sanitize::sanitize_line;
 /// The longest node id and the longest version, in bytes: the longest name of a host has 253.
 const MAX_IDENTITY: usize = 256;
 
-/// A builder for a [`Health`] with a name, a version or other options. Create it with [`Health::builder`].
+/// A builder for a [`Health`] with a name, a version or other options. Create it with
+/// [`Health::builder`].
 #[derive(Debug, Default)]
 #[must_use = "call `build`"]
 pub struct HealthBuilder {
@@ -43,8 +44,8 @@ impl Default for Health {
 }
 
 impl HealthBuilder {
-    /// Sets the node's name in reports and in a cluster. The default is the host name, which in Kubernetes is the pod's
-    /// name.
+    /// Sets the node's name in reports and in a cluster. The default is the host name, which in
+    /// Kubernetes is the pod's name.
     ///
     /// The name is redacted, put on one line, and cut to 256 bytes.
     pub fn node_id(mut self, node_id: impl Into<String>) -> Self {
@@ -52,30 +53,31 @@ impl HealthBuilder {
         self
     }
 
-    /// Sets the service's version, which reports and the page show. It is empty by default, and limited like the node's
-    /// name.
+    /// Sets the service's version, which reports and the page show. It is empty by default, and
+    /// limited like the node's name.
     pub fn version(mut self, version: impl Into<String>) -> Self {
         self.version = version.into();
         self
     }
 
-    /// Keeps the node in [maintenance](Health::begin_maintenance) while a file exists at `path`, so that an operator
-    /// can take it out of service with `touch`.
+    /// Keeps the node in [maintenance](Health::begin_maintenance) while a file exists at `path`, so
+    /// that an operator can take it out of service with `touch`.
     ///
-    /// The content of the file is the reason. The file is read by [`build`](Self::build), and then once a second.
+    /// The content of the file is the reason. The file is read by [`build`](Self::build), and then
+    /// once a second.
     pub fn maintenance_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.maintenance_file = Some(path.into());
         self
     }
 
-    /// Masks the values of keys that contain `key` (case and separators aside), in addition to the built-in
-    /// keys such as `password` and `token`.
+    /// Masks the values of keys that contain `key` (case and separators aside), in addition to the
+    /// built-in keys such as `password` and `token`.
     ///
-    /// Redaction is best effort. It finds the user info of URLs, secret keys in `KEY=value`, in JSON and before a quoted
-    /// value, and authorization headers. Other text is left alone.
+    /// Redaction is best effort. It finds the user info of URLs, secret keys in `KEY=value`, in
+    /// JSON and before a quoted value, and authorization headers. Other text is left alone.
     ///
-    /// In details, a number is shown if its key contains a built-in secret word but does not end in one, such as
-    /// `tokens_available`. Under a key that you add here, numbers are always masked.
+    /// In details, a number is shown if its key contains a built-in secret word but does not end in
+    /// one, such as `tokens_available`. Under a key that you add here, numbers are always masked.
     ///
     /// # Examples
     ///

@@ -17,7 +17,8 @@ use crate::sanitize::sanitize_json;
 use crate::validate::validate_name;
 
 impl Health {
-    /// Adds an [extension](crate::extension). The node owns it until [`detach`](Self::detach) is called.
+    /// Adds an [extension](crate::extension). The node owns it until [`detach`](Self::detach) is
+    /// called.
     ///
     /// # Errors
     ///
@@ -38,8 +39,8 @@ impl Health {
         let _removed = self.inner.extensions.lock().remove(name);
     }
 
-    /// Returns the extension of type `E`, or the first by name if there are several. Use it to reach an extension that
-    /// the node owns.
+    /// Returns the extension of type `E`, or the first by name if there are several. Use it to
+    /// reach an extension that the node owns.
     pub fn extension<E: Extension>(&self) -> Option<Arc<E>> {
         let extensions = self.inner.extensions.lock();
         extensions.values().find_map(|extension| {
@@ -49,7 +50,8 @@ impl Health {
     }
 }
 
-/// What `read` returns for each extension, in the order of their names. One that panics is left out.
+/// What `read` returns for each extension, in the order of their names. One that panics is left
+/// out.
 fn read_all<T>(health: &Health, mut read: impl FnMut(String, &dyn Extension) -> T) -> Vec<T> {
     let all = health.inner.extensions.all().into_iter();
     all.filter_map(|(name, extension)| catch(|| read(name, &*extension)).ok())
@@ -101,8 +103,8 @@ pub fn extension_command(health: &Health, name: &str) -> Option<Command> {
     commands.into_iter().find(|command| command.name() == name)
 }
 
-/// The [audit log](Extension::audit_log) of the first extension that has one. Without one, entries are only
-/// `tracing` events with the `health::audit` target.
+/// The [audit log](Extension::audit_log) of the first extension that has one. Without one, entries
+/// are only `tracing` events with the `health::audit` target.
 pub fn audit_log(health: &Health) -> Arc<dyn AuditLog> {
     let logs = read_all(health, |_, extension| extension.audit_log());
     let first = logs.into_iter().flatten().next();

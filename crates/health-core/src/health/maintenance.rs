@@ -28,11 +28,12 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const MAX_FILE: u64 = 4096;
 
 impl Health {
-    /// Takes the node out of service until [`end_maintenance`](Self::end_maintenance). A second call replaces the
-    /// reason.
+    /// Takes the node out of service until [`end_maintenance`](Self::end_maintenance). A second
+    /// call replaces the reason.
     ///
-    /// Health and readiness fail, and no budget keeps the node ready. The checks keep running, but a failing check
-    /// neither fails liveness nor begins a shutdown. A stalled runtime still fails liveness.
+    /// Health and readiness fail, and no budget keeps the node ready. The checks keep running, but
+    /// a failing check neither fails liveness nor begins a shutdown. A stalled runtime still fails
+    /// liveness.
     ///
     /// # Examples
     ///
@@ -49,8 +50,9 @@ impl Health {
         set(self.shared(), MaintenanceSource::Call, Some(&reason));
     }
 
-    /// Undoes [`begin_maintenance`](Self::begin_maintenance). The node stays in maintenance while its
-    /// [maintenance file](crate::HealthBuilder::maintenance_file) exists, or an operator keeps it there.
+    /// Undoes [`begin_maintenance`](Self::begin_maintenance). The node stays in maintenance while
+    /// its [maintenance file](crate::HealthBuilder::maintenance_file) exists, or an operator keeps
+    /// it there.
     pub fn end_maintenance(&self) {
         set(self.shared(), MaintenanceSource::Call, None);
     }
@@ -103,7 +105,8 @@ impl MaintenanceRequest {
     /// The name of the command.
     pub const COMMAND: &str = "maintenance";
 
-    /// A request for the receiving node. It begins a maintenance if there is a `reason`, and ends it otherwise.
+    /// A request for the receiving node. It begins a maintenance if there is a `reason`, and ends
+    /// it otherwise.
     pub fn new(reason: Option<String>, for_ms: Option<u64>) -> Self {
         Self {
             on: reason.is_some(),
@@ -125,11 +128,13 @@ impl MaintenanceRequest {
         self.member.as_ref().is_none_or(|member| member == receiver)
     }
 
-    /// Applies the request to this node, in place of any earlier one. Returns the new state for the operator.
+    /// Applies the request to this node, in place of any earlier one. Returns the new state for the
+    /// operator.
     ///
     /// # Errors
     ///
-    /// The maintenance should end, but the application or the maintenance file keeps the node in it.
+    /// The maintenance should end, but the application or the maintenance file keeps the node in
+    /// it.
     pub fn apply(&self, health: &Health) -> Result<Value, CommandError> {
         let (sender, cancelled) = oneshot::channel();
         let mut timer = lock(&health.inner.maintenance_timer);

@@ -7,7 +7,8 @@ use tokio::sync::broadcast::{Receiver, error::RecvError};
 use crate::driver::Shared;
 use crate::model::event::{Event, EventKind};
 
-/// A receiver of the events of a node, from the call of [`Health::subscribe`](crate::Health::subscribe) on.
+/// A receiver of the events of a node, from the call of
+/// [`Health::subscribe`](crate::Health::subscribe) on.
 #[derive(Debug)]
 pub struct Subscription {
     events: Receiver<Arc<Event>>,
@@ -26,7 +27,8 @@ impl Subscription {
         }
     }
 
-    /// Waits for the next event. Returns `None` after the `Health` and its reporters were dropped. Cancel safe.
+    /// Waits for the next event. Returns `None` after the `Health` and its reporters were dropped.
+    /// Cancel safe.
     ///
     /// A subscriber that is more than 256 events behind loses the oldest ones, and receives
     /// [`EventKind::Missed`] in their place.

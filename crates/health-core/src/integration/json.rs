@@ -17,7 +17,8 @@ use crate::model::report::Report;
 use crate::model::state::CheckState;
 use crate::model::status::{Cause, CheckStatus, Impact, Kind, NodeStatus, Status};
 
-/// The JSON of a report. A server replaces `timestamp` and `uptime`, because the report may be older than the request.
+/// The JSON of a report. A server replaces `timestamp` and `uptime`, because the report may be
+/// older than the request.
 #[derive(Debug, Serialize)]
 pub struct ReportJson<'a> {
     /// The name of the group, if the report is about one.
@@ -170,7 +171,8 @@ const LAST: Duration = Duration::from_secs(253_402_300_799);
 
 /// A wall time, written as RFC 3339 in UTC with milliseconds.
 ///
-/// A time before 1970 or after 9999 is written as the nearest one within, so that it can be written.
+/// A time before 1970 or after 9999 is written as the nearest one within, so that it can be
+/// written.
 #[derive(Clone, Copy, Debug)]
 pub struct Timestamp(pub SystemTime);
 

@@ -12,8 +12,8 @@ pub struct RequestGuard {
 }
 
 impl RequestGuard {
-    /// Begins a request on this node. After [`Health::close_streams`] it is not counted, so that overlapping requests
-    /// cannot prolong the wait.
+    /// Begins a request on this node. After [`Health::close_streams`] it is not counted, so that
+    /// overlapping requests cannot prolong the wait.
     pub fn new(health: &Health) -> Self {
         let shared = health.shared();
         let is_late = *shared.streams_closed.borrow();
@@ -23,8 +23,8 @@ impl RequestGuard {
     }
 }
 
-/// An HTTP response extension that marks the response of a health endpoint or a refusal during the startup, so that a
-/// middleware can tell them from the application's responses.
+/// An HTTP response extension that marks the response of a health endpoint or a refusal during the
+/// startup, so that a middleware can tell them from the application's responses.
 #[derive(Clone, Copy, Debug)]
 pub struct HealthResponse;
 

@@ -7,24 +7,28 @@ pub(super) const DEGRADED_SCORE: f64 = 0.75;
 /// Scores are summed in millionths, so that the sums are exact.
 pub(super) const SCORE_ONE: u64 = 1_000_000;
 
-/// The rule by which the checks of a [`Group`](crate::Group) become one status. A group in which no check counts is
-/// unhealthy.
+/// The rule by which the checks of a [`Group`](crate::Group) become one status. A group in which no
+/// check counts is unhealthy.
 ///
-/// The node itself always has the worst status of its checks, so a failing critical check always counts.
+/// The node itself always has the worst status of its checks, so a failing critical check always
+/// counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub enum Aggregation {
-    /// The worst of what each check contributes (see [`Impact::node_status`](crate::Impact::node_status)).
+    /// The worst of what each check contributes (see
+    /// [`Impact::node_status`](crate::Impact::node_status)).
     #[default]
     WorstOf,
     /// The worst status of the checks that count, whether they are critical or not.
     All,
-    /// The group is healthy if any check that counts is healthy, degraded if any is degraded, and otherwise unhealthy.
+    /// The group is healthy if any check that counts is healthy, degraded if any is degraded, and
+    /// otherwise unhealthy.
     Any,
-    /// The group is healthy with at least this many healthy checks, degraded with at least this many healthy or
-    /// degraded ones, and otherwise unhealthy. 0 means 1.
+    /// The group is healthy with at least this many healthy checks, degraded with at least this
+    /// many healthy or degraded ones, and otherwise unhealthy. 0 means 1.
     Quorum(u32),
-    /// Rates the mean [score](crate::CheckState::score) of the checks, in which a critical check counts twice.
+    /// Rates the mean [score](crate::CheckState::score) of the checks, in which a critical check
+    /// counts twice.
     Score {
         /// The lowest score that is healthy; 0.95 by default.
         healthy: f64,
@@ -34,7 +38,8 @@ pub enum Aggregation {
 }
 
 impl Aggregation {
-    /// Returns [`Score`](Self::Score) with the default limits: healthy from 0.95, and degraded from 0.75.
+    /// Returns [`Score`](Self::Score) with the default limits: healthy from 0.95, and degraded from
+    /// 0.75.
     pub const fn score() -> Self {
         Self::Score {
             healthy: HEALTHY_SCORE,

@@ -22,7 +22,8 @@ pub struct Change {
     pub(crate) error: Option<String>,
 }
 
-/// A check or probe, with the status that was told last and the present one. In a summary they may be equal.
+/// A check or probe, with the status that was told last and the present one. In a summary they may
+/// be equal.
 #[derive(Debug)]
 #[allow(
     missing_docs,

@@ -7,8 +7,8 @@ use crate::model::report::Report;
 use crate::model::state::CheckState;
 use crate::model::status::{CheckStatus, Lifecycle, NodeStatus, Probe};
 
-/// An event of a node, which a [`Subscription`](crate::Subscription) receives. Unlike the log, events include every
-/// change.
+/// An event of a node, which a [`Subscription`](crate::Subscription) receives. Unlike the log,
+/// events include every change.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Event {

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use crate::model::aggregation::Aggregation;
 use crate::model::spec::Spec;
 
-/// A named subset of the checks with one status. Use it to serve a part of the report at its own path, or to require
-/// only some of several checks.
+/// A named subset of the checks with one status. Use it to serve a part of the report at its own
+/// path, or to require only some of several checks.
 ///
-/// Each check keeps its own interval, timeout and thresholds. A group is unhealthy while no check counts in it: none
-/// matches, for example because of a misspelt tag, or all that match are disabled or informational.
+/// Each check keeps its own interval, timeout and thresholds. A group is unhealthy while no check
+/// counts in it: none matches, for example because of a misspelt tag, or all that match are
+/// disabled or informational.
 ///
 /// # Examples
 ///
@@ -60,7 +61,8 @@ impl Group {
         }
     }
 
-    /// Creates a group of the checks with these names. They must be registered when the node starts.
+    /// Creates a group of the checks with these names. They must be registered when the node
+    /// starts.
     pub fn listed<S: Into<String>>(
         name: impl Into<String>,
         checks: impl IntoIterator<Item = S>,
@@ -73,19 +75,21 @@ impl Group {
         }
     }
 
-    /// Sets how the statuses of the checks become the status of the group. The default is [`Aggregation::WorstOf`].
+    /// Sets how the statuses of the checks become the status of the group. The default is
+    /// [`Aggregation::WorstOf`].
     pub fn aggregation(mut self, aggregation: Aggregation) -> Self {
         self.aggregation = aggregation;
         self
     }
 
-    /// Makes the node unready until the group has passed once, and whenever it is unhealthy. Use it if the node needs
-    /// only some of the checks, such as one of two resolvers.
+    /// Makes the node unready until the group has passed once, and whenever it is unhealthy. Use it
+    /// if the node needs only some of the checks, such as one of two resolvers.
     ///
-    /// The group's status appears as a critical check with the group's name, so it is logged, exported and can begin a
-    /// shutdown like any other. That name is also the one to exclude from a probe. The group cannot be a member of
-    /// another critical group. [`Aggregation::All`] takes the place of [`Aggregation::WorstOf`], by which a
-    /// non-critical member could never fail the group.
+    /// The group's status appears as a critical check with the group's name, so it is logged,
+    /// exported and can begin a shutdown like any other. That name is also the one to exclude from
+    /// a probe. The group cannot be a member of another critical group. [`Aggregation::All`] takes
+    /// the place of [`Aggregation::WorstOf`], by which a non-critical member could never fail the
+    /// group.
     pub fn critical(mut self) -> Self {
         self.is_critical = true;
         self

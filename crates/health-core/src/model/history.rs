@@ -24,7 +24,8 @@ pub struct HistoryEntry {
     pub message: Arc<str>,
 }
 
-/// The latest results of a check or reporter. [`Health::history`](crate::Health::history) returns them.
+/// The latest results of a check or reporter. [`Health::history`](crate::Health::history) returns
+/// them.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct History {
@@ -33,14 +34,16 @@ pub struct History {
     /// How many older results were dropped.
     pub dropped: u64,
     bound: usize,
-    /// How many of the newest entries count for the score. It starts over when a wait for evidence ends.
+    /// How many of the newest entries count for the score. It starts over when a wait for evidence
+    /// ends.
     scored: usize,
     /// The sum of the [`points`] of those entries.
     points: u64,
 }
 
 impl History {
-    /// Returns the share of the results that were healthy, from 0 to 1; `None` before the first result.
+    /// Returns the share of the results that were healthy, from 0 to 1; `None` before the first
+    /// result.
     #[allow(clippy::cast_precision_loss, reason = "a ratio for display")]
     pub fn success_rate(&self) -> Option<f64> {
         let healthy = self
@@ -51,10 +54,11 @@ impl History {
         (!self.entries.is_empty()).then(|| healthy as f64 / self.entries.len() as f64)
     }
 
-    /// Returns the latency that a share `q` of the runs did not exceed, such as 0.99 for the 99th percentile.
+    /// Returns the latency that a share `q` of the runs did not exceed, such as 0.99 for the 99th
+    /// percentile.
     ///
-    /// This is the nearest-rank quantile, so it is always one of the recorded values. Returns `None` before the first
-    /// run, and if `q` is not between 0 and 1.
+    /// This is the nearest-rank quantile, so it is always one of the recorded values. Returns
+    /// `None` before the first run, and if `q` is not between 0 and 1.
     #[allow(
         clippy::cast_precision_loss,
         clippy::cast_possible_truncation,
@@ -122,7 +126,8 @@ impl History {
         });
     }
 
-    /// The mean score to six decimals: a healthy run counts 1, a degraded one ½. It is 0 before the first run.
+    /// The mean score to six decimals: a healthy run counts 1, a degraded one ½. It is 0 before the
+    /// first run.
     #[allow(clippy::cast_precision_loss, reason = "at most a million")]
     pub(crate) fn score(&self) -> f64 {
         let runs = self.scored.max(1) as u64;

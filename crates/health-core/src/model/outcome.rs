@@ -9,13 +9,14 @@ use serde_json::{Map, Value};
 
 use crate::model::status::{Cause, Status};
 
-/// The error of a check, a step or a worker. Any error converts into it with `?`, and so does a string.
+/// The error of a check, a step or a worker. Any error converts into it with `?`, and so does a
+/// string.
 pub type BoxError = Box<dyn Error + Send + Sync>;
 
 /// The result of one run of a check.
 ///
-/// The message and the details are public: every client that may read the report sees them. Only the log shows
-/// the error.
+/// The message and the details are public: every client that may read the report sees them. Only
+/// the log shows the error.
 ///
 /// # Examples
 ///
@@ -55,19 +56,20 @@ impl Outcome {
         Self::new(Status::Healthy, "")
     }
 
-    /// Creates a degraded outcome, for something that works, but not as it should. The public `message` says what was
-    /// observed.
+    /// Creates a degraded outcome, for something that works, but not as it should. The public
+    /// `message` says what was observed.
     pub fn degraded(message: impl Into<Cow<'static, str>>) -> Self {
         Self::new(Status::Degraded, message)
     }
 
-    /// Creates an unhealthy outcome, for something that does not work. The public `message` says what was observed.
+    /// Creates an unhealthy outcome, for something that does not work. The public `message` says
+    /// what was observed.
     pub fn unhealthy(message: impl Into<Cow<'static, str>>) -> Self {
         Self::new(Status::Unhealthy, message)
     }
 
-    /// Creates an unhealthy outcome that counts as a timeout. Use it in a check that has its own deadline, and can name
-    /// what it waited for.
+    /// Creates an unhealthy outcome that counts as a timeout. Use it in a check that has its own
+    /// deadline, and can name what it waited for.
     pub fn timeout(message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             cause: Cause::Timeout,
@@ -75,8 +77,8 @@ impl Outcome {
         }
     }
 
-    /// Creates an unhealthy outcome with the public message `check failed`. Use it for an `error` that clients must not
-    /// see: only the log shows it.
+    /// Creates an unhealthy outcome with the public message `check failed`. Use it for an `error`
+    /// that clients must not see: only the log shows it.
     pub fn failed(error: impl Into<BoxError>) -> Self {
         Self::unhealthy("check failed").with_error(error)
     }
@@ -162,7 +164,8 @@ impl Outcome {
         self.status
     }
 
-    /// Returns [`Cause::Reported`], unless the run timed out, panicked or is [waiting for evidence](Cause::Pending).
+    /// Returns [`Cause::Reported`], unless the run timed out, panicked or is
+    /// [waiting for evidence](Cause::Pending).
     pub fn cause(&self) -> Cause {
         self.cause
     }

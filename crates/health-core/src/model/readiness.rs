@@ -4,7 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A reason why the checks do not decide readiness. If several reasons apply, the first variant wins.
+/// A reason why the checks do not decide readiness. If several reasons apply, the first variant
+/// wins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ReadinessOverride {

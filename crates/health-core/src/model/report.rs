@@ -15,13 +15,16 @@ pub(crate) struct Identity {
     pub(crate) version: Arc<str>,
 }
 
-/// A snapshot of the node, or of a group of its checks. [`Health::report`](crate::Health::report) returns it.
+/// A snapshot of the node, or of a group of its checks. [`Health::report`](crate::Health::report)
+/// returns it.
 ///
-/// A report serializes as the JSON that `health-http` serves at `/health`, so a custom endpoint can return it as it is.
+/// A report serializes as the JSON that `health-http` serves at `/health`, so a custom endpoint can
+/// return it as it is.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Report {
-    /// A number that increases with each change of the node. Reports with the same revision are the same.
+    /// A number that increases with each change of the node. Reports with the same revision are the
+    /// same.
     pub revision: u64,
     /// The status of the node or group.
     pub status: NodeStatus,
@@ -45,13 +48,14 @@ pub struct Report {
     pub node_id: Arc<str>,
     /// All checks and reporters, sorted by name.
     pub checks: Vec<Arc<CheckState>>,
-    /// The mean [score](CheckState::score) of the checks that count, weighted by impact, in 0..=1; 1 if there are
-    /// none.
+    /// The mean [score](CheckState::score) of the checks that count, weighted by impact, in 0..=1;
+    /// 1 if there are none.
     pub score: f64,
 }
 
 impl Report {
-    /// Rates the [`score`](Self::score): healthy from 0.95, degraded from 0.75. No probe depends on it.
+    /// Rates the [`score`](Self::score): healthy from 0.95, degraded from 0.75. No probe depends on
+    /// it.
     pub fn score_status(&self) -> Status {
         by_score(self.score, HEALTHY_SCORE, DEGRADED_SCORE)
     }

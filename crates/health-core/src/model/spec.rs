@@ -36,17 +36,19 @@ pub struct Spec {
 
 /// A limit on how many members of a cluster may be unready because they fail the same check.
 ///
-/// Pass it to [`CheckExt::readiness_budget`](crate::CheckExt::readiness_budget) for a dependency that all replicas
-/// share, so that its outage does not take all of them out of service. Register the check and its budget on every
-/// member, because a budget also counts the members without that check.
+/// Pass it to [`CheckExt::readiness_budget`](crate::CheckExt::readiness_budget) for a dependency
+/// that all replicas share, so that its outage does not take all of them out of service. Register
+/// the check and its budget on every member, because a budget also counts the members without that
+/// check.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Budget {
     share: f64,
 }
 
 impl Budget {
-    /// Creates a budget of this share of the members, from 0 to 1. The number is rounded up, to at most all members
-    /// but one. [`Health::register`](crate::Health::register) refuses any other value.
+    /// Creates a budget of this share of the members, from 0 to 1. The number is rounded up, to at
+    /// most all members but one. [`Health::register`](crate::Health::register) refuses any other
+    /// value.
     pub fn new(share: f64) -> Self {
         Self { share }
     }
@@ -133,7 +135,8 @@ impl Spec {
         self.probes
     }
 
-    /// Returns how many members of a cluster may be unready because of the check, if there is a limit.
+    /// Returns how many members of a cluster may be unready because of the check, if there is a
+    /// limit.
     pub fn budget(&self) -> Option<Budget> {
         self.budget
     }
@@ -148,7 +151,8 @@ impl Spec {
         self.min_interval
     }
 
-    /// Returns the [`confirm_interval`](crate::CheckExt::confirm_interval), or `None` if the default applies.
+    /// Returns the [`confirm_interval`](crate::CheckExt::confirm_interval), or `None` if the
+    /// default applies.
     pub fn confirm_interval(&self) -> Option<Duration> {
         self.confirm_interval
     }
@@ -198,13 +202,15 @@ impl Spec {
         self.enabled
     }
 
-    /// Returns whether a critical policy or a recovery action may respond to a failure of the check.
+    /// Returns whether a critical policy or a recovery action may respond to a failure of the
+    /// check.
     #[doc(hidden)]
     pub fn allows_restart(&self) -> bool {
         self.allows_restart
     }
 
-    /// Replaces health and readiness by `probes`. Liveness and startup stay, because they may have been set first.
+    /// Replaces health and readiness by `probes`. Liveness and startup stay, because they may have
+    /// been set first.
     pub(crate) fn set_probes(&mut self, probes: Probes) {
         let added = [Probe::Live, Probe::Startup].into_iter();
         let added = added.filter(|probe| self.probes.contains(*probe));
@@ -230,7 +236,8 @@ impl Spec {
         (interval < self.interval).then_some(interval)
     }
 
-    /// The status of a run that took `latency`, and the limit that it has reached; `None` if it was fast enough.
+    /// The status of a run that took `latency`, and the limit that it has reached; `None` if it was
+    /// fast enough.
     pub(crate) fn judge_latency(&self, latency: Duration) -> Option<(Status, Duration)> {
         let (degraded, unhealthy) = self.latency_limits?;
         let limits = [(Status::Unhealthy, unhealthy), (Status::Degraded, degraded)];
@@ -239,8 +246,8 @@ impl Spec {
 
     /// Returns the impact of the check on `probe`, or `None` if it does not count for that probe.
     ///
-    /// For liveness a non-critical check is critical, because it was added there so that its failure restarts the
-    /// process.
+    /// For liveness a non-critical check is critical, because it was added there so that its
+    /// failure restarts the process.
     pub fn impact_for(&self, probe: Probe) -> Option<Impact> {
         self.probes
             .contains(probe)

@@ -1,4 +1,5 @@
-//! The state of a check or reporter. It is an immutable snapshot, which the engine replaces on each change.
+//! The state of a check or reporter. It is an immutable snapshot, which the engine replaces on each
+//! change.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -12,11 +13,13 @@ use crate::model::readiness::KeptReady;
 use crate::model::spec::Spec;
 use crate::model::status::{Cause, CheckStatus, Impact, Probe, Status};
 
-/// A snapshot of a check or reporter. Get one from [`Health::check_state`](crate::Health::check_state), a
-/// [`Report`](crate::Report) or an [`Event`](crate::Event).
+/// A snapshot of a check or reporter. Get one from
+/// [`Health::check_state`](crate::Health::check_state), a [`Report`](crate::Report) or an
+/// [`Event`](crate::Event).
 ///
-/// The [`status`](Self::status) has the thresholds applied. The cause, the message and the latency belong to the latest
-/// result, even while a threshold still holds the status. The state serializes as one check of the JSON at `/health`.
+/// The [`status`](Self::status) has the thresholds applied. The cause, the message and the latency
+/// belong to the latest result, even while a threshold still holds the status. The state serializes
+/// as one check of the JSON at `/health`.
 #[derive(Clone, Debug)]
 pub struct CheckState {
     pub(crate) spec: Arc<Spec>,
@@ -41,7 +44,8 @@ pub struct CheckState {
     pub(crate) score: f64,
 }
 
-/// The number of results of a check or reporter since it was registered. Each result is in exactly one count.
+/// The number of results of a check or reporter since it was registered. Each result is in exactly
+/// one count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Totals {
@@ -101,7 +105,8 @@ impl CheckState {
         }
     }
 
-    /// Stores a sanitized outcome as the latest result. The engine then updates `status` and `cause`.
+    /// Stores a sanitized outcome as the latest result. The engine then updates `status` and
+    /// `cause`.
     pub(crate) fn record(
         &mut self,
         outcome: Outcome,
@@ -142,13 +147,14 @@ impl CheckState {
         &self.spec.name
     }
 
-    /// Returns the options with which the check was registered. For a reporter, `interval` has no meaning, `timeout`
-    /// limits the wait for the first report, and `max_age` is its heartbeat.
+    /// Returns the options with which the check was registered. For a reporter, `interval` has no
+    /// meaning, `timeout` limits the wait for the first report, and `max_age` is its heartbeat.
     pub fn spec(&self) -> &Spec {
         &self.spec
     }
 
-    /// Returns whether this is a [`Reporter`](crate::Reporter), which pushes its results, rather than a check.
+    /// Returns whether this is a [`Reporter`](crate::Reporter), which pushes its results, rather
+    /// than a check.
     pub fn is_reporter(&self) -> bool {
         self.reporter
     }
@@ -173,14 +179,14 @@ impl CheckState {
         self.cause
     }
 
-    /// Returns the public message of the latest result, which may be empty. To show the state to a person, prefer
-    /// [`reason`](Self::reason).
+    /// Returns the public message of the latest result, which may be empty. To show the state to a
+    /// person, prefer [`reason`](Self::reason).
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// Returns the public details of the latest result. A timeout, a panic or a report without details keeps the
-    /// previous details.
+    /// Returns the public details of the latest result. A timeout, a panic or a report without
+    /// details keeps the previous details.
     pub fn details(&self) -> Option<&Map<String, Value>> {
         self.details.as_deref()
     }
@@ -190,8 +196,8 @@ impl CheckState {
         self.details_dropped
     }
 
-    /// Returns why a cluster's budget keeps the node ready if this critical check fails. It may be set while the check
-    /// passes.
+    /// Returns why a cluster's budget keeps the node ready if this critical check fails. It may be
+    /// set while the check passes.
     pub fn kept_ready(&self) -> Option<KeptReady> {
         self.kept_ready
     }
@@ -231,17 +237,17 @@ impl CheckState {
         self.last_success
     }
 
-    /// Returns whether the check counts for its probes and groups. A disabled check does not count, nor does a new
-    /// check during its grace period.
+    /// Returns whether the check counts for its probes and groups. A disabled check does not count,
+    /// nor does a new check during its grace period.
     pub fn is_counted(&self) -> bool {
         self.counted
     }
 
-    /// Returns the share of healthy results in the history, from 0 to 1. A degraded result counts half. The score
-    /// starts over when a [wait for evidence](Cause::Pending) ends.
+    /// Returns the share of healthy results in the history, from 0 to 1. A degraded result counts
+    /// half. The score starts over when a [wait for evidence](Cause::Pending) ends.
     ///
-    /// A reporter may report only changes, so its score is that of its current status: 1, 0.5 or 0. The score is 0
-    /// without a recent result, and while the check is disabled.
+    /// A reporter may report only changes, so its score is that of its current status: 1, 0.5 or 0.
+    /// The score is 0 without a recent result, and while the check is disabled.
     pub fn score(&self) -> f64 {
         self.score
     }
@@ -256,9 +262,10 @@ impl CheckState {
         self.status == CheckStatus::Unhealthy && self.cause == Cause::Pending
     }
 
-    /// Returns the impact of the check on `probe`, or `None` if it does not count for that probe. While the node is
-    /// [kept ready](Self::kept_ready), a critical check can only degrade it. A check that is unhealthy only because it is
-    /// [waiting for evidence](Cause::Pending) does not count for liveness.
+    /// Returns the impact of the check on `probe`, or `None` if it does not count for that probe.
+    /// While the node is [kept ready](Self::kept_ready), a critical check can only degrade it. A
+    /// check that is unhealthy only because it is [waiting for evidence](Cause::Pending) does not
+    /// count for liveness.
     pub fn impact_for(&self, probe: Probe) -> Option<Impact> {
         if probe == Probe::Live && self.is_waiting() {
             return None;
@@ -271,10 +278,12 @@ impl CheckState {
         })
     }
 
-    /// Explains the status to a person: returns the latest message, or the cause if there is no message.
+    /// Explains the status to a person: returns the latest message, or the cause if there is no
+    /// message.
     ///
-    /// While a threshold holds the status, the text begins with the progress towards it, as in `failing 1 of 3:
-    /// connection refused`. If the node stays ready despite the failure, the text ends with the reason.
+    /// While a threshold holds the status, the text begins with the progress towards it, as in
+    /// `failing 1 of 3: connection refused`. If the node stays ready despite the failure, the text
+    /// ends with the reason.
     pub fn reason(&self) -> Cow<'_, str> {
         let reason = self.status_reason();
         let fails = !matches!(self.status, CheckStatus::Healthy | CheckStatus::Degraded);
@@ -312,8 +321,8 @@ impl CheckState {
         }
     }
 
-    /// Returns the [`reason`](Self::reason) if the check or its latest result is not healthy. Use it to list only what
-    /// needs attention.
+    /// Returns the [`reason`](Self::reason) if the check or its latest result is not healthy. Use
+    /// it to list only what needs attention.
     pub fn problem(&self) -> Option<Cow<'_, str>> {
         (!self.is_healthy() || self.confirmation.is_some()).then(|| self.reason())
     }

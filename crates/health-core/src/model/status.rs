@@ -64,7 +64,8 @@ pub enum NodeStatus {
     Starting,
     /// It is shutting down.
     Stopping,
-    /// It is in [maintenance](crate::Health::begin_maintenance). Only health and readiness have this status.
+    /// It is in [maintenance](crate::Health::begin_maintenance). Only health and readiness have
+    /// this status.
     Maintenance,
 }
 wire_names!(NodeStatus {
@@ -91,9 +92,11 @@ pub enum CheckStatus {
     Healthy,
     /// Its results are degraded.
     Degraded,
-    /// Its results are unhealthy, the check times out or panics, or the reporter has missed its heartbeat.
+    /// Its results are unhealthy, the check times out or panics, or the reporter has missed its
+    /// heartbeat.
     Unhealthy,
-    /// The check has no valid result: it never ran, is stale or is disabled. Its [`Cause`] says which.
+    /// The check has no valid result: it never ran, is stale or is disabled. Its [`Cause`] says
+    /// which.
     Unknown,
     /// A reporter that has not reported yet.
     Starting,
@@ -124,8 +127,9 @@ impl From<Option<Status>> for CheckStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Lifecycle {
-    /// The node was not [started](crate::Health::start) yet, a critical check has no result, or a startup check has not
-    /// passed. A check that is added later changes the probes, but not the lifecycle.
+    /// The node was not [started](crate::Health::start) yet, a critical check has no result, or a
+    /// startup check has not passed. A check that is added later changes the probes, but not the
+    /// lifecycle.
     Starting,
     /// The node has started, and its checks decide readiness.
     Running,
@@ -150,11 +154,11 @@ pub enum Cause {
     Panic,
     /// Its last result is older than its max age, or a reporter has missed its heartbeat.
     Stale,
-    /// It is waiting for evidence. Either it has given no result yet, or it is unhealthy only because it cannot decide
-    /// yet, as a critical lag check is until the lag is known.
+    /// It is waiting for evidence. Either it has given no result yet, or it is unhealthy only
+    /// because it cannot decide yet, as a critical lag check is until the lag is known.
     ///
-    /// The wait counts for readiness as a failure does. It does not fail liveness, and starts no critical policy,
-    /// recovery action or incident.
+    /// The wait counts for readiness as a failure does. It does not fail liveness, and starts no
+    /// critical policy, recovery action or incident.
     Pending,
     /// The handle of the reporter was dropped.
     Dropped,
@@ -175,8 +179,8 @@ wire_names!(Cause {
 )]
 #[non_exhaustive]
 pub enum Impact {
-    /// While it is unhealthy or unknown, the node is unhealthy and not ready, unless the check has other
-    /// [`probes`](crate::CheckExt::probes).
+    /// While it is unhealthy or unknown, the node is unhealthy and not ready, unless the check has
+    /// other [`probes`](crate::CheckExt::probes).
     Critical,
     /// The default: it can make the node degraded, never unhealthy.
     NonCritical,
@@ -188,7 +192,8 @@ wire_names!(Impact {
 });
 
 impl Impact {
-    /// Returns the status that a check of this impact gives the node. A `status` of `None` stands for unknown.
+    /// Returns the status that a check of this impact gives the node. A `status` of `None` stands
+    /// for unknown.
     ///
     /// # Examples
     ///

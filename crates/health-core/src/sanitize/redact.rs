@@ -1,6 +1,6 @@
-//! Replaces credentials of known shapes by `***`: the user info of URLs, the values of secret keys in `KEY=value` and
-//! in JSON, the `key` parameter of a URL, and headers with credentials. Prose is left alone. One pass, linear in the
-//! input.
+//! Replaces credentials of known shapes by `***`: the user info of URLs, the values of secret keys
+//! in `KEY=value` and in JSON, the `key` parameter of a URL, and headers with credentials. Prose is
+//! left alone. One pass, linear in the input.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -67,7 +67,8 @@ pub struct Redaction {
 }
 
 impl Redaction {
-    /// Treats keys that contain `key` (case and separators aside) as secret, besides the built-in ones.
+    /// Treats keys that contain `key` (case and separators aside) as secret, besides the built-in
+    /// ones.
     pub fn secret_key(mut self, key: &str) -> Self {
         let folded = fold(key);
         if !folded.is_empty() {
@@ -81,8 +82,8 @@ impl Redaction {
         has_secret_part(&fold(key)) || self.is_secret_number(key)
     }
 
-    /// Whether a number under `key` is to be masked. A key such as `tokens_available` only mentions a secret, so its
-    /// number is a measurement.
+    /// Whether a number under `key` is to be masked. A key such as `tokens_available` only mentions
+    /// a secret, so its number is a measurement.
     pub(crate) fn is_secret_number(&self, key: &str) -> bool {
         let folded = fold(key);
         SECRET_WORDS.contains(&folded.as_str())
@@ -165,8 +166,8 @@ impl Redaction {
     }
 }
 
-/// Whether `text` ends with the `key` parameter of a URL's query. Elsewhere that word is prose, as in
-/// `duplicate key=5`.
+/// Whether `text` ends with the `key` parameter of a URL's query. Elsewhere that word is prose, as
+/// in `duplicate key=5`.
 fn ends_with_key_parameter(text: &str) -> bool {
     let start = text.len().saturating_sub("?key".len());
     let end = rest_of(text, start);
@@ -187,7 +188,8 @@ fn has_scheme(value: &str) -> bool {
     scheme.is_some_and(|(word, _)| SCHEMES.contains(&word.to_lowercase().as_str()))
 }
 
-/// Whether one of the first two words of `value` is too long for prose, or mixes letters and digits.
+/// Whether one of the first two words of `value` is too long for prose, or mixes letters and
+/// digits.
 fn has_token(value: &str) -> bool {
     let mut words = truncate(value, 64).split_whitespace().take(2);
     words.any(|word| word.len() >= 20 || has_letters_and_digits(word))
@@ -201,7 +203,8 @@ fn is_key_char(c: char) -> bool {
     c.is_alphanumeric() || matches!(c, '_' | '-' | '.')
 }
 
-/// The text between the quotes with which `value` begins. If the quote is not closed, that is the rest of the text.
+/// The text between the quotes with which `value` begins. If the quote is not closed, that is the
+/// rest of the text.
 fn quoted_span(value: &str) -> Option<Range<usize>> {
     let opened = value.trim_start_matches('\\');
     let quote = opened.chars().next().filter(|c| matches!(c, '"' | '\''))?;
@@ -243,8 +246,8 @@ fn unquoted_length(value: &str) -> usize {
     end.map_or(value.len(), |(at, _)| at)
 }
 
-/// Whether `c` ends a value without quotes. A password may contain punctuation, so punctuation ends it only if
-/// another key follows, or no word.
+/// Whether `c` ends a value without quotes. A password may contain punctuation, so punctuation ends
+/// it only if another key follows, or no word.
 fn ends_value(c: char, after: &str) -> bool {
     if !"&\"',;)}]".contains(c) {
         return c.is_whitespace();
@@ -261,8 +264,8 @@ fn rest_of(text: &str, at: usize) -> &str {
     text.get(at..).unwrap_or_default()
 }
 
-/// The length of the URL with which `text` begins. A password may contain quotes, so only whitespace or a quote before
-/// a comma ends the URL.
+/// The length of the URL with which `text` begins. A password may contain quotes, so only
+/// whitespace or a quote before a comma ends the URL.
 fn url_length(text: &str) -> usize {
     for (at, c) in text.char_indices() {
         let is_closing_quote = matches!(c, '"' | '\'') && rest_of(text, at + 1).starts_with(',');
@@ -348,7 +351,8 @@ impl<'a> Masked<'a> {
         end.max(start)
     }
 
-    /// Masks the value of a key. In `token= password= x` the value is itself a key, so the search continues there.
+    /// Masks the value of a key. In `token= password= x` the value is itself a key, so the search
+    /// continues there.
     fn mask_value(&mut self, Range { start, end }: Range<usize>) -> usize {
         let value = self.text.get(start..end).unwrap_or_default().trim_end();
         let next = self.mask(start, end);

@@ -7,8 +7,8 @@ use super::state::AttemptResult;
 use crate::convert::to_f64;
 use crate::sync::lock;
 
-/// The attempts of a worker that have ended, by action and result. Clones share their counts, so the counts of an endless
-/// job outlive its calls.
+/// The attempts of a worker that have ended, by action and result. Clones share their counts, so
+/// the counts of an endless job outlive its calls.
 #[derive(Clone, Debug, Default)]
 pub struct AttemptCounts(Arc<Mutex<BTreeMap<&'static str, Counts>>>);
 
@@ -22,8 +22,8 @@ struct Counts {
 impl AttemptCounts {
     /// Returns the series of the counter. The labels are `worker`, the action and the result.
     ///
-    /// An action has all three series from its first result on, because Prometheus misses the increase with which a
-    /// series appears.
+    /// An action has all three series from its first result on, because Prometheus misses the
+    /// increase with which a series appears.
     pub fn series<'a>(&self, worker: &'a str) -> Vec<([&'a str; 3], f64)> {
         let actions = lock(&self.0);
         let series = actions.iter().flat_map(|(action, counts)| {

@@ -1,4 +1,5 @@
-//! The handle by which a worker runs its jobs and learns that it must stop, and the supervisor's side of that handle.
+//! The handle by which a worker runs its jobs and learns that it must stop, and the supervisor's
+//! side of that handle.
 
 use std::future::{pending, poll_fn};
 use std::pin::{Pin, pin};
@@ -20,14 +21,15 @@ use crate::sanitize::error_chain;
 use crate::sanitize::redact::Redaction;
 use crate::sync::lock;
 
-/// The handle that a worker uses to run its jobs, and to learn that it must stop. `health-shutdown`'s
-/// `Shutdown::spawn_worker` and `health-cluster`'s `Job::endless` provide it.
+/// The handle that a worker uses to run its jobs, and to learn that it must stop.
+/// `health-shutdown`'s `Shutdown::spawn_worker` and `health-cluster`'s `Job::endless` provide it.
 ///
-/// Write an ordinary tokio loop, and wrap each job in [`attempt`](Self::attempt). **Only attempts are timed.** The loop
-/// may wait in any way and for any time, so a hang outside of an attempt goes unnoticed, as in a plain task.
+/// Write an ordinary tokio loop, and wrap each job in [`attempt`](Self::attempt). **Only attempts
+/// are timed.** The loop may wait in any way and for any time, so a hang outside of an attempt goes
+/// unnoticed, as in a plain task.
 ///
-/// Clone the handle for the tasks that the worker spawns. A shutdown or a handover waits until all clones have been
-/// dropped, within the time that the worker has to stop.
+/// Clone the handle for the tasks that the worker spawns. A shutdown or a handover waits until all
+/// clones have been dropped, within the time that the worker has to stop.
 #[derive(Clone, Debug)]
 pub struct Worker {
     shared: Arc<Shared>,
@@ -35,8 +37,8 @@ pub struct Worker {
     _handle: watch::Receiver<()>,
 }
 
-/// The supervisor's side of a [`Worker`]. Dropping it calls [`stop`](Self::stop), and cancels the attempts of a
-/// leader's job.
+/// The supervisor's side of a [`Worker`]. Dropping it calls [`stop`](Self::stop), and cancels the
+/// attempts of a leader's job.
 #[derive(Debug)]
 pub struct WorkerControl {
     shared: Arc<Shared>,
@@ -57,8 +59,8 @@ struct Shared {
     redaction: Redaction,
     on_panic: OnPanic,
     owner: Owner,
-    /// The request to stop. A worker of a shutdown ignores it until that shutdown has begun, so `stop_at_signal` can
-    /// make the request in advance.
+    /// The request to stop. A worker of a shutdown ignores it until that shutdown has begun, so
+    /// `stop_at_signal` can make the request in advance.
     stop: watch::Sender<bool>,
     attempts: Mutex<Attempts>,
     counts: AttemptCounts,
@@ -80,7 +82,8 @@ enum Owner {
 }
 
 impl WorkerControl {
-    /// Creates the control of a worker of `spawn_worker`, whose shutdown has begun when `announced` is `true` or closed.
+    /// Creates the control of a worker of `spawn_worker`, whose shutdown has begun when `announced`
+    /// is `true` or closed.
     pub fn for_shutdown(
         name: &str,
         redaction: Redaction,
@@ -97,7 +100,8 @@ impl WorkerControl {
         )
     }
 
-    /// Creates the control of one call of a leader's job. Its attempts run only while `holds_lease` returns `true`.
+    /// Creates the control of one call of a leader's job. Its attempts run only while `holds_lease`
+    /// returns `true`.
     pub fn for_leader(
         name: &str,
         redaction: Redaction,
@@ -180,11 +184,12 @@ impl Drop for WorkerControl {
 }
 
 impl Worker {
-    /// Awaits `job` once, and returns its result. Use it for all work that can fail or hang. Wait for the next
-    /// job outside of it, or a quiet queue counts as a hang.
+    /// Awaits `job` once, and returns its result. Use it for all work that can fail or hang. Wait
+    /// for the next job outside of it, or a quiet queue counts as a hang.
     ///
-    /// `action` names the work, and completes the message "failed to …". `job` returns `()` or `Ok(())`, and `?` works
-    /// with any error. If the job has a value, use [`attempt_value`](Self::attempt_value).
+    /// `action` names the work, and completes the message "failed to …". `job` returns `()` or
+    /// `Ok(())`, and `?` works with any error. If the job has a value, use
+    /// [`attempt_value`](Self::attempt_value).
     ///
     /// | the job | effect |
     /// |---|---|
@@ -194,31 +199,32 @@ impl Worker {
     ///
     /// Attempts may be concurrent or nested, and each is overdue by its own clock.
     ///
-    /// A degraded worker fails no probe. Its check is updated every tenth of the timeout, but at least once a second,
-    /// and shows the latest result of each action. In an endless job of a cluster, that check is `cluster`. With
-    /// `health-shutdown`'s `on_panic` option, a panic is not caught, and ends the service. That option does not apply
-    /// to the jobs of a cluster.
+    /// A degraded worker fails no probe. Its check is updated every tenth of the timeout, but at
+    /// least once a second, and shows the latest result of each action. In an endless job of a
+    /// cluster, that check is `cluster`. With `health-shutdown`'s `on_panic` option, a panic is not
+    /// caught, and ends the service. That option does not apply to the jobs of a cluster.
     ///
-    /// The `health_worker_attempts_total` metric counts the attempts that `succeeded`, `failed` or were `cancelled`.
-    /// For an endless job it is `health_cluster_job_attempts_total`.
+    /// The `health_worker_attempts_total` metric counts the attempts that `succeeded`, `failed` or
+    /// were `cancelled`. For an endless job it is `health_cluster_job_attempts_total`.
     ///
-    /// This method does not retry the job, or cancel it for being slow. It cancels only in an endless job that has ended
-    /// or lost its lease, because another leader may start. The attempts of all clones then drop their jobs at the next
-    /// `.await` and return an error, and so do later ones.
+    /// This method does not retry the job, or cancel it for being slow. It cancels only in an
+    /// endless job that has ended or lost its lease, because another leader may start. The attempts
+    /// of all clones then drop their jobs at the next `.await` and return an error, and so do later
+    /// ones.
     ///
     /// # Errors
     ///
-    /// Returns the job's own error, so that a job library can downcast it and decide on a retry. That error is not
-    /// redacted. A panic, or the cancellation described above, becomes an error whose message has no credentials. The
-    /// error has been logged already.
+    /// Returns the job's own error, so that a job library can downcast it and decide on a retry.
+    /// That error is not redacted. A panic, or the cancellation described above, becomes an error
+    /// whose message has no credentials. The error has been logged already.
     ///
-    /// **In a loop of your own, `?` ends the worker at the first bad job, and the service with it.** Write `let _ =` to
-    /// continue with the next job.
+    /// **In a loop of your own, `?` ends the worker at the first bad job, and the service with
+    /// it.** Write `let _ =` to continue with the next job.
     ///
     /// # Cancel safety
     ///
-    /// This method is cancel safe if `job` is. A cancelled attempt does not change the check, so put a timeout inside the
-    /// job, not around the attempt.
+    /// This method is cancel safe if `job` is. A cancelled attempt does not change the check, so
+    /// put a timeout inside the job, not around the attempt.
     ///
     /// # Examples
     ///
@@ -234,7 +240,8 @@ impl Worker {
     /// }
     /// ```
     ///
-    /// A job whose `Ok` could hide an error does not compile. Write `async { Ok(timeout(..).await??) }` instead.
+    /// A job whose `Ok` could hide an error does not compile. Write
+    /// `async { Ok(timeout(..).await??) }` instead.
     ///
     /// ```compile_fail,E0277
     /// # use health_core::worker::Worker;
@@ -253,16 +260,17 @@ impl Worker {
         self.attempt_boxed(action, job).await
     }
 
-    /// Awaits `job` once, and returns its value. Use it to connect, or to fetch the next job. In every other respect it
-    /// is an [`attempt`](Self::attempt).
+    /// Awaits `job` once, and returns its value. Use it to connect, or to fetch the next job. In
+    /// every other respect it is an [`attempt`](Self::attempt).
     ///
-    /// **Write `??` after a `timeout` or a `JoinHandle` whose value is a `Result`.** Unlike in `attempt`,
-    /// `Ok(timeout(..).await?)` compiles here, and the inner error then counts as a success. So prefer `attempt` for a
-    /// job without a value.
+    /// **Write `??` after a `timeout` or a `JoinHandle` whose value is a `Result`.** Unlike in
+    /// `attempt`, `Ok(timeout(..).await?)` compiles here, and the inner error then counts as a
+    /// success. So prefer `attempt` for a job without a value.
     ///
     /// # Errors
     ///
-    /// Returns the job's own error, or an error for a panic or a lost lease, as [`attempt`](Self::attempt) does.
+    /// Returns the job's own error, or an error for a panic or a lost lease, as
+    /// [`attempt`](Self::attempt) does.
     ///
     /// # Cancel safety
     ///
@@ -322,7 +330,8 @@ impl Worker {
             }
             Err(JobError::Cancelled) => {
                 attempt.end(AttemptResult::Cancelled);
-                // If this is the call's own task, it is dropped here, before its loop takes another job.
+                // If this is the call's own task, it is dropped here, before its loop takes another
+                // job.
                 yield_now().await;
                 let message = "cancelled, because the leader's job has ended";
                 (message.to_owned(), None)
@@ -334,25 +343,29 @@ impl Worker {
         Err(own_error.unwrap_or_else(|| redacted.into()))
     }
 
-    /// Shows progress during a long attempt: the clocks of all running attempts of this worker start over. It has no
-    /// effect while no attempt is running. Costs one atomic addition.
+    /// Shows progress during a long attempt: the clocks of all running attempts of this worker
+    /// start over. It has no effect while no attempt is running. Costs one atomic addition.
     pub fn beat(&self) {
         self.shared.beats.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Awaits `work` until the worker must stop. Use it for a wait that would not end by itself in a shutdown, such as
-    /// a timer, a backoff, or the next message from a broker that redelivers it unless you acknowledge it.
+    /// Awaits `work` until the worker must stop. Use it for a wait that would not end by itself in
+    /// a shutdown, such as a timer, a backoff, or the next message from a broker that redelivers it
+    /// unless you acknowledge it.
     ///
     /// Returns `None`, and drops `work`, when the worker must stop. Cancel safe if `work` is.
     ///
-    /// **Do not pass a call that takes a job from a server**, such as `BLPOP` or `UPDATE … RETURNING`. The server still
-    /// runs the abandoned call, and the job that it takes is lost. Instead, call
-    /// [`stop_at_signal`](Self::stop_at_signal), and loop until [`is_stopping`](Self::is_stopping) over a fetch that waits
-    /// 1 s in [`attempt_value`](Self::attempt_value). The fetch needs a connection that is not shared, and whose
-    /// response timeout exceeds that wait. The `redis` crate gives up after 500 ms by default.
+    /// **Do not pass a call that takes a job from a server**, such as `BLPOP` or
+    /// `UPDATE … RETURNING`. The server still runs the abandoned call, and the job that it takes is
+    /// lost. Instead, call [`stop_at_signal`](Self::stop_at_signal), and loop until
+    /// [`is_stopping`](Self::is_stopping) over a fetch that waits 1 s in
+    /// [`attempt_value`](Self::attempt_value). The fetch needs a connection that is not shared, and
+    /// whose response timeout exceeds that wait. The `redis` crate gives up after 500 ms by
+    /// default.
     ///
-    /// **Any client that acknowledges a job before returning it loses jobs here too**, such as rumqttc in its `poll`.
-    /// Ask such a client to disconnect at [`stopped`](Self::stopped), and keep polling until it has done so or fails.
+    /// **Any client that acknowledges a job before returning it loses jobs here too**, such as
+    /// rumqttc in its `poll`. Ask such a client to disconnect at [`stopped`](Self::stopped), and
+    /// keep polling until it has done so or fails.
     pub async fn until_stopped<F: IntoFuture>(&self, work: F) -> Option<F::Output> {
         // A loop whose work is always ready must not starve the runtime.
         consume_budget().await;
@@ -369,10 +382,11 @@ impl Worker {
         .await
     }
 
-    /// Returns a future that completes when the worker must stop. Use it in `select!`, in `take_until`, or as the
-    /// shutdown signal of a library.
+    /// Returns a future that completes when the worker must stop. Use it in `select!`, in
+    /// `take_until`, or as the shutdown signal of a library.
     ///
-    /// The future is cancel safe. Unlike a clone of the worker, it does not delay a shutdown or a handover.
+    /// The future is cancel safe. Unlike a clone of the worker, it does not delay a shutdown or a
+    /// handover.
     pub fn stopped(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
         let shared = Arc::clone(&self.shared);
         async move {
@@ -383,7 +397,8 @@ impl Worker {
         }
     }
 
-    /// Returns whether the worker must stop. Use it as the condition of a loop that polls for its jobs.
+    /// Returns whether the worker must stop. Use it as the condition of a loop that polls for its
+    /// jobs.
     pub fn is_stopping(&self) -> bool {
         let is_requested = *self.shared.stop.borrow();
         match &self.shared.owner {
@@ -394,12 +409,13 @@ impl Worker {
         }
     }
 
-    /// Makes the worker stop as soon as a shutdown begins, for any reason, instead of after the servers. This applies to
-    /// all clones, and to futures that [`stopped`](Self::stopped) has returned earlier.
+    /// Makes the worker stop as soon as a shutdown begins, for any reason, instead of after the
+    /// servers. This applies to all clones, and to futures that [`stopped`](Self::stopped) has
+    /// returned earlier.
     ///
-    /// This suits a consumer of a broker: it takes no new job during the drain delay, so its last job has the most
-    /// time. A worker whose jobs come from the service's requests must outlive the servers, and does not call this.
-    /// A leader's job always stops at the signal.
+    /// This suits a consumer of a broker: it takes no new job during the drain delay, so its last
+    /// job has the most time. A worker whose jobs come from the service's requests must outlive the
+    /// servers, and does not call this. A leader's job always stops at the signal.
     pub fn stop_at_signal(&self) {
         if let Owner::Shutdown { .. } = self.shared.owner {
             self.shared.stop.send_replace(true);
@@ -428,7 +444,8 @@ enum JobError {
 }
 
 impl Shared {
-    /// Awaits `job`, unless its owner cancels it. Displaying an error runs user code, so that may panic too.
+    /// Awaits `job`, unless its owner cancels it. Displaying an error runs user code, so that may
+    /// panic too.
     async fn run<T>(
         &self,
         mut job: Pin<Box<impl Future<Output = Result<T, BoxError>>>>,
@@ -451,8 +468,8 @@ impl Shared {
 }
 
 impl Owner {
-    /// Completes when the attempts must drop their jobs. Checks the lease whenever it is polled, because after a
-    /// suspension a job may wake before the task that ends the call.
+    /// Completes when the attempts must drop their jobs. Checks the lease whenever it is polled,
+    /// because after a suspension a job may wake before the task that ends the call.
     async fn cancelled(&self) {
         let Self::Leader {
             holds_lease,

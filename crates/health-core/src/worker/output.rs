@@ -2,11 +2,11 @@
 
 use crate::BoxError;
 
-/// The value that a step, a worker, an attempt, a startup task or a server returns: `()`, or a `Result` whose error is
-/// reported. This trait is sealed.
+/// The value that a step, a worker, an attempt, a startup task or a server returns: `()`, or a
+/// `Result` whose error is reported. This trait is sealed.
 ///
-/// The error is a [`BoxError`] by default, so `?` works in an async block without a type annotation. A server may
-/// return any error `E`.
+/// The error is a [`BoxError`] by default, so `?` works in an async block without a type
+/// annotation. A server may return any error `E`.
 #[diagnostic::on_unimplemented(
     message = "expected `()` or `Result<(), BoxError>`, found `{Self}`",
     note = "end an async block with `the_last_call().await?; Ok(())`",

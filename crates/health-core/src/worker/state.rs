@@ -6,7 +6,8 @@ use std::time::Duration;
 /// The shortest and the longest time between two observations of a worker.
 const MIN_TICK: Duration = Duration::from_millis(10);
 const MAX_TICK: Duration = Duration::from_secs(1);
-/// A worker's attempts may be silent for this many timeouts. Only a restart repairs a deadlock or a silent connection.
+/// A worker's attempts may be silent for this many timeouts. Only a restart repairs a deadlock or a
+/// silent connection.
 const TIMEOUTS_UNTIL_HUNG: u32 = 10;
 
 /// The state of a worker, as its supervisor reports it.
@@ -14,7 +15,8 @@ const TIMEOUTS_UNTIL_HUNG: u32 = 10;
 pub enum WorkerState {
     /// The worker works or waits.
     Working,
-    /// An attempt has failed or is overdue. The text completes a sentence that begins with the worker.
+    /// An attempt has failed or is overdue. The text completes a sentence that begins with the
+    /// worker.
     Failing(String),
     /// An attempt is running, and none has begun, ended or beaten for too long.
     Hung(Hang),
@@ -79,8 +81,8 @@ impl Attempts {
     }
 }
 
-/// Times the attempts of a worker. It counts ticks and reads no clock, so a suspension of the process counts as one
-/// tick, however long it lasts.
+/// Times the attempts of a worker. It counts ticks and reads no clock, so a suspension of the
+/// process counts as one tick, however long it lasts.
 #[derive(Debug)]
 pub struct HangDetector {
     timeout: Duration,
@@ -110,7 +112,8 @@ impl HangDetector {
         (self.timeout / 10).clamp(MIN_TICK, MAX_TICK)
     }
 
-    /// Advances the clocks by one tick, and returns the state of a worker that has beaten `beats` times so far.
+    /// Advances the clocks by one tick, and returns the state of a worker that has beaten `beats`
+    /// times so far.
     pub(super) fn observe(&mut self, attempts: &Attempts, beats: usize) -> WorkerState {
         let tick = self.tick();
         if beats != self.beats {
@@ -158,8 +161,8 @@ mod tests {
 
     /// Plays the events of a worker, and describes its last state.
     ///
-    /// `+read` begins an attempt. `ok`, `error` and `cancel` end the newest one. A number stands for one observation,
-    /// and then that many ticks of 1 s.
+    /// `+read` begins an attempt. `ok`, `error` and `cancel` end the newest one. A number stands
+    /// for one observation, and then that many ticks of 1 s.
     fn play(events: &'static str, timeout: Duration) -> String {
         let mut detector = HangDetector::new(timeout);
         let mut attempts = Attempts::default();

@@ -1,4 +1,5 @@
-//! Subscribers: events are numbered, missed events are counted, and a slow subscriber delays nothing.
+//! Subscribers: events are numbered, missed events are counted, and a slow subscriber delays
+//! nothing.
 
 use std::future::pending;
 use std::panic::resume_unwind;

@@ -1,4 +1,5 @@
-//! The node is not ready until each critical or startup check has passed once, whenever it was registered.
+//! The node is not ready until each critical or startup check has passed once, whenever it was
+//! registered.
 
 use std::future::pending;
 

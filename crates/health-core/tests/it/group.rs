@@ -300,7 +300,8 @@ async fn the_score_of_a_reporter_follows_its_current_status() {
     health.register_group(scored.critical()).unwrap();
     health.start().unwrap();
 
-    // A failure that is over leaves no trace, neither in the reporter's score nor in that of the group's check.
+    // A failure that is over leaves no trace, neither in the reporter's score nor in that of the
+    // group's check.
     queue.set_unhealthy("full");
     queue.set_healthy();
     assert_eq!(health.report().score_status(), Status::Healthy);

@@ -134,7 +134,8 @@ fn entries(of: &str) -> usize {
     std::fs::read_dir(of).unwrap().count()
 }
 
-/// Counts the threads and descriptors of the whole process, so the next test runs it in another process.
+/// Counts the threads and descriptors of the whole process, so the next test runs it in another
+/// process.
 #[test]
 #[ignore = "started by `no_thread_and_no_descriptor_is_left`"]
 fn in_a_process_of_its_own() {

@@ -9,7 +9,8 @@ use tokio::time::{advance, sleep};
 use crate::support::{ManualCheck, paused_runtime, secs, settle};
 use health_testkit::log::Log;
 
-/// Returns the lines from the level INFO on that were written since its last call, without level and target.
+/// Returns the lines from the level INFO on that were written since its last call, without level
+/// and target.
 fn follow(log: &Log) -> impl FnMut() -> Vec<String> + use<'_> {
     let mut read = 0;
     move || {

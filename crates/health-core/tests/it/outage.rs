@@ -144,7 +144,8 @@ async fn only_a_result_that_disagrees_is_confirmed_soon() {
     for (what, results, register, expected) in [
         ("healthy", &[H][..], same, regular.clone()),
         (
-            // These retries take at most 31 s, so none of them can coincide with one of the 19 regular runs.
+            // These retries take at most 31 s, so none of them can coincide with one of the 19
+            // regular runs.
             "unhealthy from the first result on: five retries while it backs off",
             &[U],
             |check| check.interval(secs(32)),

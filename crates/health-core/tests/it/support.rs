@@ -25,7 +25,8 @@ pub(crate) async fn settle() {
     tokio::time::sleep(ms(2)).await;
 }
 
-/// Waits in paused time for a condition that depends on threads, which paused time does not wait for.
+/// Waits in paused time for a condition that depends on threads, which paused time does not wait
+/// for.
 pub(crate) async fn until_settled(what: &str, mut condition: impl FnMut() -> bool) {
     let start = std::time::Instant::now();
     settle().await;

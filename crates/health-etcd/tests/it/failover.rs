@@ -75,7 +75,8 @@ async fn checks_pass_while_any_member_is_frozen_or_killed() {
     }
 }
 
-/// A member whose peers have ended behaves like a partitioned one. A second cluster is the majority.
+/// A member whose peers have ended behaves like a partitioned one. A second cluster is the
+/// majority.
 #[tokio::test(flavor = "multi_thread")]
 async fn checks_pass_while_a_member_has_no_quorum() {
     let majority = start(&[]);

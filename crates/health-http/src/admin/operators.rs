@@ -20,7 +20,8 @@ pub(super) struct Operator {
 
 pub(super) struct OperatorsFile {
     path: PathBuf,
-    /// The problem that was last logged. A read holds the lock, so a flood of requests occupies only one thread.
+    /// The problem that was last logged. A read holds the lock, so a flood of requests occupies
+    /// only one thread.
     problem: Arc<Mutex<Option<String>>>,
 }
 
@@ -62,8 +63,9 @@ fn read(path: &Path) -> (Vec<Operator>, Option<String>) {
     }
 }
 
-/// The operators of the valid lines, and the first problem. So a typo neither locks all operators out, nor keeps a
-/// revoked token valid. The problem quotes nothing, because any word may be a token.
+/// The operators of the valid lines, and the first problem. So a typo neither locks all operators
+/// out, nor keeps a revoked token valid. The problem quotes nothing, because any word may be a
+/// token.
 fn parse(text: &str) -> (Vec<Operator>, Option<String>) {
     let mut operators = Vec::new();
     let mut problem = None;

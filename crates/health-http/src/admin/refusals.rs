@@ -18,8 +18,8 @@ pub(super) struct Refusals {
 }
 
 impl Refusals {
-    /// Counts a refusal, and returns the total if it is to be recorded: the 1st, 10th, 100th and so on, and
-    /// otherwise one per window.
+    /// Counts a refusal, and returns the total if it is to be recorded: the 1st, 10th, 100th and so
+    /// on, and otherwise one per window.
     pub(super) fn count(&mut self, now: Instant) -> Option<u64> {
         self.total += 1;
         let is_due = self.recorded.is_none_or(|at| now >= at + WINDOW);

@@ -28,7 +28,8 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shorter than the maximum age of a connection, so that the client gets a response.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(4 * 60);
 const MAX_RUNNING: usize = 32;
-/// Further commands of viewers wait. They share the connection to the store with the member's heartbeats.
+/// Further commands of viewers wait. They share the connection to the store with the member's
+/// heartbeats.
 const MAX_READING: usize = 2;
 /// The audit log has only the size and the SHA-256 of a longer value.
 const MAX_RECORDED_VALUE: usize = 200;
@@ -220,7 +221,8 @@ fn describe(title: &str, object: &Value) -> String {
     for (name, value) in fields.filter(|(_, value)| !value.is_null()) {
         let mut text = value.to_string();
         if text.len() > MAX_RECORDED_VALUE {
-            // A document is a string. Its content is hashed, so that `sha256sum` of the file agrees.
+            // A document is a string. Its content is hashed, so that `sha256sum` of the file
+            // agrees.
             let content = value.as_str().unwrap_or(&text);
             let hash = hex::encode(digest(&SHA256, content.as_bytes()));
             text = format!("({} bytes, SHA-256 {hash})", content.len());

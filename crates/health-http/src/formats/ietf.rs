@@ -2,8 +2,8 @@
 //!
 //! `pass` and `warn` have the code 200, `fail` has 503 (section 3.1). A key of `checks` is
 //! `{componentName}:{measurementName}` (section 4): `responseTime` in milliseconds for a check,
-//! `state` as text for a reporter. A colon in a name is written `%3A` there, because the draft uses it
-//! as the separator; `componentId` is the unchanged name.
+//! `state` as text for a reporter. A colon in a name is written `%3A` there, because the draft uses
+//! it as the separator; `componentId` is the unchanged name.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

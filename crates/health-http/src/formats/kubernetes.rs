@@ -2,8 +2,8 @@
 //!
 //! It is that of `k8s.io/apiserver/pkg/server/healthz`, but checks are sorted by name. A check may
 //! fail without failing the probe: then `[-]NAME` stands above `check passed`. If the probe fails
-//! for another reason than a check, the reason has its own line, as `shutdown` has in Kubernetes' API
-//! server.
+//! for another reason than a check, the reason has its own line, as `shutdown` has in Kubernetes'
+//! API server.
 
 use std::fmt::Write as _;
 

@@ -14,18 +14,18 @@ use super::{collect_weak, update_periodically};
 ///
 /// Call this once if the application already exports its metrics through that crate.
 ///
-/// Each version of `metrics` has a separate global recorder, so the feature must match the application's exporter:
-/// `metrics` for 0.25, and `metrics024` for 0.24. With the wrong one, nothing is exported. With both, both recorders get
-/// the series.
+/// Each version of `metrics` has a separate global recorder, so the feature must match the
+/// application's exporter: `metrics` for 0.25, and `metrics024` for 0.24. With the wrong one,
+/// nothing is exported. With both, both recorders get the series.
 ///
-/// The metrics are published now, at each step of the node's lifecycle, and once a second from a dedicated
-/// thread, which exits after the node is dropped. This needs no runtime, and the global recorder may be installed
-/// later. A second call for the same node has no effect. The series do not name their node, so publish only
-/// one node of a process.
+/// The metrics are published now, at each step of the node's lifecycle, and once a second from a
+/// dedicated thread, which exits after the node is dropped. This needs no runtime, and the global
+/// recorder may be installed later. A second call for the same node has no effect. The series do
+/// not name their node, so publish only one node of a process.
 ///
-/// The facade cannot delete a series. When one ends, `health_check_status` and `health_probe_passing` become 0, any
-/// other gauge becomes NaN, and a counter keeps its value. Counters rise in whole numbers, and miss what was
-/// published before the recorder was installed.
+/// The facade cannot delete a series. When one ends, `health_check_status` and
+/// `health_probe_passing` become 0, any other gauge becomes NaN, and a counter keeps its value.
+/// Counters rise in whole numbers, and miss what was published before the recorder was installed.
 ///
 /// # Errors
 ///
@@ -145,8 +145,8 @@ impl Publisher {
     }
 }
 
-/// Increments a counter by its rise since the last update. `absolute` would ignore a counter that restarted at 0, until
-/// it passed its old value.
+/// Increments a counter by its rise since the last update. `absolute` would ignore a counter that
+/// restarted at 0, until it passed its old value.
 fn publish_counter(series: &Series, value: f64, before: Option<&Published>) -> Published {
     #[expect(
         clippy::cast_possible_truncation,

@@ -15,8 +15,8 @@ use crate::response;
 
 /// Collects [all metrics](crate::metrics) of a node for the `prometheus` crate.
 ///
-/// Register it if the application serves its own registry. The `/metrics` endpoint of this crate does not need it.
-/// Extensions are read at each scrape, so they may be attached later.
+/// Register it if the application serves its own registry. The `/metrics` endpoint of this crate
+/// does not need it. Extensions are read at each scrape, so they may be attached later.
 ///
 /// # Examples
 ///
@@ -37,7 +37,8 @@ pub struct HealthCollector {
 impl HealthCollector {
     /// Creates a collector for the metrics of `health`.
     pub fn new(health: &Health) -> Self {
-        // `describe` fails only for an invalid name or an empty help text, and both are constants of this crate.
+        // `describe` fails only for an invalid name or an empty help text, and both are constants
+        // of this crate.
         let metrics = built_in_metrics(health).into_iter();
         Self {
             health: health.clone(),
@@ -70,7 +71,8 @@ fn describe(metric: &Metric) -> Result<Desc, Error> {
     )
 }
 
-/// Converts a metric without `GaugeVec` and `CounterVec`, which take six times as long for 1,000 checks.
+/// Converts a metric without `GaugeVec` and `CounterVec`, which take six times as long for 1,000
+/// checks.
 fn family(metric: Metric) -> MetricFamily {
     let mut family = MetricFamily::default();
     family.set_name(metric.name.to_owned());

@@ -11,7 +11,8 @@ use http::StatusCode;
 #[cfg(feature = "server")]
 use crate::server::{ServerCounts, Shared};
 
-/// What this crate keeps per node. It is attached to the node, so that every service and exporter finds it.
+/// What this crate keeps per node. It is attached to the node, so that every service and exporter
+/// finds it.
 #[derive(Debug, Default)]
 pub(crate) struct MetricsState {
     requests: Mutex<BTreeMap<(StatusCode, &'static str), u64>>,

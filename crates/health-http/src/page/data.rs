@@ -16,7 +16,8 @@ use crate::formats::time::unix_millis;
 
 /// How many past runs of a check are shown.
 const RUNS: usize = 30;
-/// Changes are sent again for this long, in milliseconds, because an event can arrive after its time.
+/// Changes are sent again for this long, in milliseconds, because an event can arrive after its
+/// time.
 const OVERLAP: u64 = 2_000;
 
 /// Times are milliseconds since 1970, unless the name says otherwise.
@@ -31,7 +32,8 @@ struct StateJson<'a> {
     since: Option<u64>,
     start_time: u64,
     score: f64,
-    /// Changes when a check is added or removed, or another process responds. Then the page requests all checks.
+    /// Changes when a check is added or removed, or another process responds. Then the page
+    /// requests all checks.
     registry: String,
     checks: Vec<PageCheckJson<'a>>,
     transitions: Vec<Transition<'a>>,
@@ -72,7 +74,8 @@ struct SectionJson<'a> {
     rows: &'a [Row],
 }
 
-/// The data. If a time in milliseconds is given, only the checks that changed `after` it are included.
+/// The data. If a time in milliseconds is given, only the checks that changed `after` it are
+/// included.
 pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
     let report = health.report();
     let now = unix_millis(clock::wall());
@@ -151,8 +154,8 @@ fn transition(change: &Change) -> Transition<'_> {
     }
 }
 
-/// Whether the check may have changed since `after`. One without a current result changes without a new
-/// one.
+/// Whether the check may have changed since `after`. One without a current result changes without a
+/// new one.
 fn changed(check: &CheckState, after: u64) -> bool {
     let after = after.saturating_sub(OVERLAP);
     matches!(check.status(), CheckStatus::Unknown | CheckStatus::Starting)

@@ -50,7 +50,8 @@ pub(crate) fn preferred(headers: &HeaderMap, default: Format) -> Format {
     best_format
 }
 
-/// How much the client wants a content type. The higher quality is greater, and then the earlier position.
+/// How much the client wants a content type. The higher quality is greater, and then the earlier
+/// position.
 #[derive(PartialEq, PartialOrd)]
 struct Preference {
     quality: f64,
@@ -58,7 +59,8 @@ struct Preference {
 }
 
 impl Preference {
-    /// The preference from the most specific range that matches; `None` if the content type is not acceptable.
+    /// The preference from the most specific range that matches; `None` if the content type is not
+    /// acceptable.
     fn of(content_type: &str, ranges: &[MediaRange<'_>]) -> Option<Self> {
         let (position, range) = ranges
             .iter()

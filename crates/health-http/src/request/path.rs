@@ -98,8 +98,9 @@ pub(crate) fn route(path: &str) -> Option<Route<'_>> {
     })
 }
 
-/// Removes the trailing slash from the paths that can only mean a probe. The fallback of a single-page application
-/// would respond to them with 200. Others, such as `/live/`, may be pages of the application.
+/// Removes the trailing slash from the paths that can only mean a probe. The fallback of a
+/// single-page application would respond to them with 200. Others, such as `/live/`, may be pages
+/// of the application.
 fn without_trailing_slash(path: &str) -> &str {
     match path.strip_suffix('/') {
         Some(probe @ ("/health" | "/healthz" | "/readyz" | "/livez" | "/startupz")) => probe,

@@ -129,9 +129,9 @@ where
                     Err(error) => tracing::trace!(%error, "TLS handshake failed"),
                 }
             });
-            // The connection reads after its eviction and before its timeout, because a request may have waited in a
-            // busy runtime's queue.
-            // A flooding client cannot starve the last branch, because `Notify` ignores the task's coop budget.
+            // The connection reads after its eviction and before its timeout, because a request may
+            // have waited in a busy runtime's queue. A flooding client cannot starve the last
+            // branch, because `Notify` ignores the task's coop budget.
             tokio::select! {
                 biased;
                 () = connection.evicted() => poll_once(requests).await,
@@ -147,7 +147,8 @@ where
         });
     }
 
-    /// Evicts a connection for `new` if the server is still at its limit after yielding `turns` times.
+    /// Evicts a connection for `new` if the server is still at its limit after yielding `turns`
+    /// times.
     async fn make_room(&mut self, new: &mut dyn Socket, turns: usize) {
         for _ in 0..turns {
             if self.is_full() {
@@ -159,8 +160,9 @@ where
             }
         }
 
-        // Yielding does not poll for I/O while another worker holds the driver. A socket from the backlog cannot
-        // be read before that poll, which also makes `new` writable. Those that tokio accepts may be ready at once.
+        // Yielding does not poll for I/O while another worker holds the driver. A socket from the
+        // backlog cannot be read before that poll, which also makes `new` writable. Those that
+        // tokio accepts may be ready at once.
         writable(new).await;
         self.reap();
         if self.is_full() {
@@ -181,7 +183,8 @@ where
     /// Tells the connection that has been inactive for longest to close, and returns its task.
     fn evict(&mut self) -> Option<JoinHandle<()>> {
         let states = self.open.iter().map(|connection| &connection.state);
-        // A connection that opened after `bound` was also active after it, so the search stops there.
+        // A connection that opened after `bound` was also active after it, so the search stops
+        // there.
         let bound = self.open.first()?.state.last_active();
         let candidates = states.take_while(|state| state.opened <= bound).enumerate();
         let (position, _) = candidates.min_by_key(|(_, state)| state.last_active())?;
@@ -192,8 +195,9 @@ where
         Some(task)
     }
 
-    /// Notifies the connections that exceed a limit for the second time in a row. After a suspension of the
-    /// process all connections may exceed one. The runtime notices what their clients have sent before the next sweep.
+    /// Notifies the connections that exceed a limit for the second time in a row. After a
+    /// suspension of the process all connections may exceed one. The runtime notices what their
+    /// clients have sent before the next sweep.
     fn sweep(&mut self) {
         self.reap();
         let now = clock::now();

@@ -11,7 +11,8 @@ use super::error::BindError;
 
 /// The address of a server: `HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`.
 ///
-/// Parse one to validate a setting early. A server's `local_addr` returns the address that it has bound.
+/// Parse one to validate a setting early. A server's `local_addr` returns the address that it has
+/// bound.
 ///
 /// # Examples
 ///
@@ -29,7 +30,8 @@ use super::error::BindError;
 pub enum Address {
     /// An IP address and a port.
     Tcp(SocketAddr),
-    /// A host name and a port. Binding resolves the name, so `local_addr` never returns this variant.
+    /// A host name and a port. Binding resolves the name, so `local_addr` never returns this
+    /// variant.
     Named(String),
     /// The path of a Unix socket.
     Unix(PathBuf),
@@ -45,8 +47,9 @@ impl Address {
     }
 }
 
-/// A value that a server can bind: an [`Address`], a [`SocketAddr`], a string such as `"127.0.0.1:8080"`, or a tuple of
-/// a host and a port as for [`ToSocketAddrs`], such as `(Ipv6Addr::LOCALHOST, 8080)` or `("localhost", 8080)`.
+/// A value that a server can bind: an [`Address`], a [`SocketAddr`], a string such as
+/// `"127.0.0.1:8080"`, or a tuple of a host and a port as for [`ToSocketAddrs`], such as
+/// `(Ipv6Addr::LOCALHOST, 8080)` or `("localhost", 8080)`.
 ///
 /// A port alone is not an address, because it does not say which network may connect:
 ///

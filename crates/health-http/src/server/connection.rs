@@ -120,7 +120,8 @@ pub(crate) enum Timeout {
     Close,
 }
 
-/// The state of a connection: its task writes it, and the accept loop reads it to notify an overdue task.
+/// The state of a connection: its task writes it, and the accept loop reads it to notify an overdue
+/// task.
 #[derive(Debug)]
 pub(crate) struct Connection {
     shared: Arc<Shared>,
@@ -177,7 +178,8 @@ impl Connection {
         self.evicted.notified().await;
     }
 
-    /// Completes when the connection still exceeds a limit after a notification, and counts that timeout.
+    /// Completes when the connection still exceeds a limit after a notification, and counts that
+    /// timeout.
     pub(crate) async fn timed_out(&self) {
         let timeout = loop {
             self.overdue.notified().await;
@@ -225,7 +227,8 @@ impl Connection {
         }
     }
 
-    /// Waits for the service's response. Adds `Connection: close` to the last one, and limits a streaming body.
+    /// Waits for the service's response. Adds `Connection: close` to the last one, and limits a
+    /// streaming body.
     async fn prepare_response(
         &self,
         response: impl Future<Output = Result<Response<Body>, Infallible>>,

@@ -9,8 +9,8 @@ use super::connection::Shared;
 
 /// A handle to a running server.
 ///
-/// Keep it for as long as the server should run, or call [`detach`](Self::detach). Dropping the handle closes the
-/// server as [`close`](Self::close) does, but does not wait.
+/// Keep it for as long as the server should run, or call [`detach`](Self::detach). Dropping the
+/// handle closes the server as [`close`](Self::close) does, but does not wait.
 #[derive(Debug)]
 #[must_use = "dropping the handle closes the server; keep it, or call `detach`"]
 pub struct ServerHandle {
@@ -22,17 +22,20 @@ pub struct ServerHandle {
 }
 
 impl ServerHandle {
-    /// Returns the address that the server listens on. Use it to find the port after binding port 0.
+    /// Returns the address that the server listens on. Use it to find the port after binding
+    /// port 0.
     pub fn local_addr(&self) -> &Address {
         &self.local
     }
 
     /// Closes the server gracefully, and waits until its address is free.
     ///
-    /// Queued clients are still served, and requests in flight finish. Each response has `Connection: close`.
+    /// Queued clients are still served, and requests in flight finish. Each response has
+    /// `Connection: close`.
     ///
-    /// Connections that are still open after 5 s are closed. That limit does not interrupt accepting
-    /// the listener's backlog, so under a flood of connections this call can take much longer.
+    /// Connections that are still open after 5 s are closed. That limit does not interrupt
+    /// accepting the listener's backlog, so under a flood of connections this call can take much
+    /// longer.
     ///
     /// # Cancel safety
     ///
@@ -43,7 +46,8 @@ impl ServerHandle {
         let _ = self.ended.await;
     }
 
-    /// Lets the server run until its runtime shuts down, or until the process exits if it has a dedicated thread.
+    /// Lets the server run until its runtime shuts down, or until the process exits if it has a
+    /// dedicated thread.
     ///
     /// Use this if the probes should respond until the very end.
     pub fn detach(self) {

@@ -23,12 +23,14 @@ pub struct HealthServerBuilder {
     service: HealthServiceBuilder,
 }
 
-/// Serves the [health endpoints](crate) on a dedicated port or Unix socket, without a web framework.
+/// Serves the [health endpoints](crate) on a dedicated port or Unix socket, without a web
+/// framework.
 ///
-/// Use it to keep the details off the application's port, or if the application has no HTTP server. Start it before a
-/// slow initialization, so that the probes report `starting` in the meantime.
+/// Use it to keep the details off the application's port, or if the application has no HTTP server.
+/// Start it before a slow initialization, so that the probes report `starting` in the meantime.
 ///
-/// The address is already bound. The operating system queues clients until [`serve`](Self::serve) is called.
+/// The address is already bound. The operating system queues clients until [`serve`](Self::serve)
+/// is called.
 ///
 /// # Examples
 ///
@@ -54,7 +56,8 @@ pub struct HealthServer {
 }
 
 impl HealthServer {
-    /// Returns a builder for a server of `health`. By default the server shows the details to every client.
+    /// Returns a builder for a server of `health`. By default the server shows the details to every
+    /// client.
     ///
     /// To serve the status on one address and the details on another, start two servers.
     pub fn builder(health: &Health) -> HealthServerBuilder {
@@ -66,7 +69,8 @@ impl HealthServer {
         }
     }
 
-    /// Returns the address that the server is bound to. Use it to find the port after binding port 0.
+    /// Returns the address that the server is bound to. Use it to find the port after binding
+    /// port 0.
     pub fn local_addr(&self) -> &Address {
         self.server.local_addr()
     }
@@ -75,7 +79,8 @@ impl HealthServer {
     ///
     /// # Errors
     ///
-    /// Fails if it is called outside the application's tokio runtime, or if the listener or its thread cannot start.
+    /// Fails if it is called outside the application's tokio runtime, or if the listener or its
+    /// thread cannot start.
     pub fn serve(self) -> Result<ServerHandle, ServeError> {
         self.start().map_err(ServeError)
     }
@@ -95,12 +100,12 @@ impl HealthServer {
 impl HealthServerBuilder {
     /// Sets the maximum number of open connections. The default is 512, and 0 is treated as 1.
     ///
-    /// At the limit, a new connection replaces the one that has been inactive for longest. A connection is active when
-    /// it opens, starts a request, or reads part of a response. Raise the limit if a flood could open that many
-    /// connections before a prober has sent its request.
+    /// At the limit, a new connection replaces the one that has been inactive for longest. A
+    /// connection is active when it opens, starts a request, or reads part of a response. Raise the
+    /// limit if a flood could open that many connections before a prober has sent its request.
     ///
-    /// The default leaves half of the usual 1024 file descriptors to the application, and limits the memory for
-    /// partial requests to 13 MiB.
+    /// The default leaves half of the usual 1024 file descriptors to the application, and limits
+    /// the memory for partial requests to 13 MiB.
     pub fn max_connections(mut self, limit: usize) -> Self {
         self.limits.connections = limit.max(1);
         self
@@ -108,8 +113,8 @@ impl HealthServerBuilder {
 
     /// Sets how long a client may take to send the headers of a request. The default is 5 s.
     ///
-    /// The time counts from the first byte of the request. A new connection has the same time to send that byte. Raise
-    /// it for clients on a very slow network.
+    /// The time counts from the first byte of the request. A new connection has the same time to
+    /// send that byte. Raise it for clients on a very slow network.
     pub fn header_timeout(mut self, limit: Duration) -> Self {
         self.limits.header_timeout = limit;
         self
@@ -117,17 +122,20 @@ impl HealthServerBuilder {
 
     /// Runs the server on a dedicated thread and runtime.
     ///
-    /// Use this so that the probes respond even while the application's runtime is blocked. If that runtime stalls
-    /// while the node is running, readiness fails after 3 s, and liveness after 10 s.
+    /// Use this so that the probes respond even while the application's runtime is blocked. If that
+    /// runtime stalls while the node is running, readiness fails after 3 s, and liveness after
+    /// 10 s.
     ///
-    /// A suspended process (after SIGSTOP, or in a frozen container) is not mistaken for a stall. The results of its
-    /// checks still expire, so the node may be unready until the overdue checks have run.
+    /// A suspended process (after SIGSTOP, or in a frozen container) is not mistaken for a stall.
+    /// The results of its checks still expire, so the node may be unready until the overdue checks
+    /// have run.
     pub fn own_thread(mut self) -> Self {
         self.has_own_thread = true;
         self
     }
 
-    /// Configures the endpoints that the server serves, for example to set a token or a default format.
+    /// Configures the endpoints that the server serves, for example to set a token or a default
+    /// format.
     ///
     /// # Examples
     ///
@@ -145,14 +153,14 @@ impl HealthServerBuilder {
         self
     }
 
-    /// Binds `address`, which is `HOST:PORT`, `[IPV6]:PORT`, `unix:PATH` or [a tuple](ToAddress) such as `(ip, port)`.
-    /// Port 0 selects a free port.
+    /// Binds `address`, which is `HOST:PORT`, `[IPV6]:PORT`, `unix:PATH` or [a tuple](ToAddress)
+    /// such as `(ip, port)`. Port 0 selects a free port.
     ///
     /// - `localhost` listens on `127.0.0.1` and `[::1]` at the same port, if the machine has both.
     ///   [`local_addr`](HealthServer::local_addr) is the first.
     /// - Any other host name listens on each of its addresses that the machine has.
-    /// - `[::]:PORT` listens on all IPv6 and IPv4 addresses, and also works on a machine without IPv6.
-    ///   `0.0.0.0:PORT` listens on all IPv4 addresses.
+    /// - `[::]:PORT` listens on all IPv6 and IPv4 addresses, and also works on a machine without
+    ///   IPv6. `0.0.0.0:PORT` listens on all IPv4 addresses.
     ///
     /// # Errors
     ///

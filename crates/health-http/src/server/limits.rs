@@ -5,8 +5,8 @@ use std::time::Duration;
 /// The maximum size of the head of a request, in bytes. A larger one gets 431.
 pub(super) const MAX_HEAD: usize = 16 * 1024;
 
-/// The kernel's send buffer of a connection, in bytes. It limits the memory that a slow client can use.
-/// Accepted sockets inherit it from the listener.
+/// The kernel's send buffer of a connection, in bytes. It limits the memory that a slow client can
+/// use. Accepted sockets inherit it from the listener.
 pub(super) const SEND_BUFFER: usize = 128 * 1024;
 
 /// The number of connections that the system queues before they are accepted.
@@ -17,14 +17,15 @@ pub(super) const BACKLOG: u16 = 1024;
 pub(crate) struct Limits {
     pub(super) connections: usize,
     pub(super) header_timeout: Duration,
-    /// After this time the next response closes the connection. A `write_timeout` later it is closed anyway.
+    /// After this time the next response closes the connection. A `write_timeout` later it is
+    /// closed anyway.
     pub(super) max_age: Duration,
     /// The time between requests: longer than the interval of any common prober.
     pub(super) idle_timeout: Duration,
     /// How long a client may read nothing of a response that waits for it.
     pub(super) write_timeout: Duration,
-    /// How long a connection without a request stays open when the server closes, so that a request on its way is
-    /// served instead of reset.
+    /// How long a connection without a request stays open when the server closes, so that a request
+    /// on its way is served instead of reset.
     pub(super) close_timeout: Duration,
     /// How long closing the server may take. Then the remaining connections are closed.
     pub(super) close_deadline: Duration,
@@ -45,8 +46,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// How often the open connections are compared with the limits: a fifth of the shortest one, between
-    /// 10 ms and 1 s. A connection is closed at most two intervals late.
+    /// How often the open connections are compared with the limits: a fifth of the shortest one,
+    /// between 10 ms and 1 s. A connection is closed at most two intervals late.
     pub(crate) fn sweep_interval(&self) -> Duration {
         let shortest = self
             .header_timeout

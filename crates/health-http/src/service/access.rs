@@ -44,7 +44,8 @@ impl AccessPolicy {
         if authorized || (!self.status_only && !self.has_tokens()) {
             return Access::Full;
         }
-        // The document of the page has no data. It asks for the token, and fetches the data with it.
+        // The document of the page has no data. It asks for the token, and fetches the data with
+        // it.
         if self.has_tokens() && route == Route::Page {
             return Access::Full;
         }

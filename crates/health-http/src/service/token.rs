@@ -7,15 +7,16 @@ use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use subtle::{Choice, ConstantTimeEq};
 use thiserror::Error;
 
-/// The shortest token, in bytes. Failed attempts are not limited, so a short token is guessed within seconds.
+/// The shortest token, in bytes. Failed attempts are not limited, so a short token is guessed
+/// within seconds.
 const MIN_TOKEN: usize = 16;
 /// The longest token, in bytes.
 const MAX_TOKEN: usize = 256;
 
 /// A bearer token that gives a client access to the details.
 ///
-/// Pass it to [`details_with_token`](crate::HealthServiceBuilder::details_with_token). Tokens are compared in constant
-/// time, and never appear in `Debug` output, errors or log lines.
+/// Pass it to [`details_with_token`](crate::HealthServiceBuilder::details_with_token). Tokens are
+/// compared in constant time, and never appear in `Debug` output, errors or log lines.
 ///
 /// # Examples
 ///
@@ -55,8 +56,8 @@ impl Token {
     ///
     /// # Errors
     ///
-    /// Fails if the secret has fewer than 16 or more than 256 bytes, or contains a character that RFC 6750
-    /// (section 2.1) does not allow in a bearer token.
+    /// Fails if the secret has fewer than 16 or more than 256 bytes, or contains a character that
+    /// RFC 6750 (section 2.1) does not allow in a bearer token.
     pub fn new(secret: &str) -> Result<Self, TokenError> {
         let secret = secret.trim().as_bytes();
         let padded = padded(secret).ok_or(TokenError::TooLong(secret.len()))?;
@@ -88,8 +89,8 @@ fn padded(secret: &[u8]) -> Option<Box<[u8; MAX_TOKEN]>> {
     Some(padded)
 }
 
-/// Whether the request has one of `tokens`. It is compared with all of them, so that the time does not
-/// depend on which one matches.
+/// Whether the request has one of `tokens`. It is compared with all of them, so that the time does
+/// not depend on which one matches.
 pub(crate) fn is_presented(tokens: &[Token], headers: &HeaderMap) -> bool {
     let mut values = headers.get_all(AUTHORIZATION).iter();
     let (Some(value), None) = (values.next(), values.next()) else {

@@ -1,7 +1,8 @@
 //! The whole stack: a server with real checks, under load, with hostile clients and with checks
 //! that misbehave.
 //!
-//! `src/server/tests` tests the limits of the server alone, and `service` the responses without a socket.
+//! `src/server/tests` tests the limits of the server alone, and `service` the responses without a
+//! socket.
 
 #![allow(
     clippy::disallowed_methods,

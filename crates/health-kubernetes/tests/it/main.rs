@@ -1,4 +1,5 @@
-//! Kubernetes, against a real `kube-apiserver` and `etcd` from `PATH`, with the Roles of `docs/operations`.
+//! Kubernetes, against a real `kube-apiserver` and `etcd` from `PATH`, with the Roles of
+//! `docs/operations`.
 #![allow(
     clippy::indexing_slicing,
     clippy::unwrap_used,

@@ -10,20 +10,21 @@ use crate::monitor::follower::{Follower, Snapshot};
 use crate::name::valid_name;
 
 impl LagMonitor {
-    /// Returns the followers whose lag is proven to be at most `limit`, sorted by name. Use it to choose a replica for
-    /// a read, and read from the leader if the result is empty.
+    /// Returns the followers whose lag is proven to be at most `limit`, sorted by name. Use it to
+    /// choose a replica for a read, and read from the leader if the result is empty.
     ///
-    /// The age of the last sample counts as lag, and a follower with an unknown lag is left out. A follower's status
-    /// shows the [proven bound](crate::FollowerStatus::lag_at_most). To exclude followers, see
-    /// [`select`](Self::select).
+    /// The age of the last sample counts as lag, and a follower with an unknown lag is left out. A
+    /// follower's status shows the [proven bound](crate::FollowerStatus::lag_at_most). To exclude
+    /// followers, see [`select`](Self::select).
     ///
-    /// The call does not wait. It makes the next poll of each source start at most a quarter of `limit` after the last.
+    /// The call does not wait. It makes the next poll of each source start at most a quarter of
+    /// `limit` after the last.
     ///
     /// # Errors
     ///
-    /// Fails while the source of a follower cannot prove its lag. That is permanent if the source does not know the
-    /// primary, but it can also happen during a MySQL switchover. So read from the leader instead of failing the
-    /// request.
+    /// Fails while the source of a follower cannot prove its lag. That is permanent if the source
+    /// does not know the primary, but it can also happen during a MySQL switchover. So read from
+    /// the leader instead of failing the request.
     ///
     /// # Examples
     ///
@@ -45,7 +46,8 @@ impl LagMonitor {
         self.select().followers_within(limit)
     }
 
-    /// Selects all followers. Narrow the selection to route reads or throttle writes by some of them.
+    /// Selects all followers. Narrow the selection to route reads or throttle writes by some of
+    /// them.
     pub fn select(&self) -> Selection {
         Selection {
             monitor: self.clone(),
@@ -83,8 +85,8 @@ impl Selection {
         self
     }
 
-    /// Leaves out the follower with this [name](Follower::name), such as one that is delayed on purpose. Call it once
-    /// for each follower.
+    /// Leaves out the follower with this [name](Follower::name), such as one that is delayed on
+    /// purpose. Call it once for each follower.
     ///
     /// The name may be spelled as the source spells it, and includes the poller's prefix.
     pub fn exclude(mut self, name: impl AsRef<str>) -> Self {
@@ -92,7 +94,8 @@ impl Selection {
         self
     }
 
-    /// Returns the selected followers whose lag is proven to be at most `limit`; see [`LagMonitor::followers_within`].
+    /// Returns the selected followers whose lag is proven to be at most `limit`; see
+    /// [`LagMonitor::followers_within`].
     ///
     /// # Errors
     ///
@@ -134,7 +137,8 @@ impl Selection {
     }
 }
 
-/// Whether the lag is at most `limit`, even if the follower has applied nothing since its last sample.
+/// Whether the lag is at most `limit`, even if the follower has applied nothing since its last
+/// sample.
 pub(crate) fn is_within(snapshot: &Snapshot, limit: Duration) -> Result<bool, UnprovableLag> {
     let status = &snapshot.status;
     if status.evidence == Some(Evidence::Unprovable) {

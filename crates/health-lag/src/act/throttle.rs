@@ -23,8 +23,8 @@ const SLOWEST_POLL: Duration = Duration::from_millis(100);
 const LOG_AFTER: Duration = Duration::from_secs(5);
 
 impl LagMonitor {
-    /// Creates a [`Throttle`] that keeps the lag of all followers within `limit`. Use it to pace a backfill or another
-    /// bulk write. To exclude followers, see [`select`](Self::select).
+    /// Creates a [`Throttle`] that keeps the lag of all followers within `limit`. Use it to pace a
+    /// backfill or another bulk write. To exclude followers, see [`select`](Self::select).
     pub fn throttle(&self, limit: Duration) -> Throttle {
         self.select().throttle(limit)
     }
@@ -49,18 +49,20 @@ impl Selection {
 
 /// Paces a bulk writer, so that the lag of the followers stays within a limit.
 ///
-/// Call [`ready`](Self::ready) before each batch. The batch counts as written at the next call, or when the handle is
-/// dropped. Give each concurrent writer a clone: clones share the followers' capacity, in the order of their calls.
-/// Drop the handle of a writer that has finished; otherwise it delays the others by up to four times the limit. The
-/// throttle cannot tell such a writer from one that waits for a lock. Batches that have queued behind a long lock still
-/// commit together.
+/// Call [`ready`](Self::ready) before each batch. The batch counts as written at the next call, or
+/// when the handle is dropped. Give each concurrent writer a clone: clones share the followers'
+/// capacity, in the order of their calls. Drop the handle of a writer that has finished; otherwise
+/// it delays the others by up to four times the limit. The throttle cannot tell such a writer from
+/// one that waits for a lock. Batches that have queued behind a long lock still commit together.
 ///
-/// The throttle starts with one batch, and measures how fast each follower applies. It admits a batch that is expected
-/// to be applied within half the limit. The other half is the reserve for a follower that slows down. Keep batches of
-/// similar size, and small enough that a follower applies one in a quarter of the limit.
+/// The throttle starts with one batch, and measures how fast each follower applies. It admits a
+/// batch that is expected to be applied within half the limit. The other half is the reserve for a
+/// follower that slows down. Keep batches of similar size, and small enough that a follower applies
+/// one in a quarter of the limit.
 ///
-/// While the throttle is in use, sources are polled every 100 ms, or 20 times per limit if that is more often. If
-/// positions are pushed, push at least four times per limit: fewer samples reduce the throughput.
+/// While the throttle is in use, sources are polled every 100 ms, or 20 times per limit if that is
+/// more often. If positions are pushed, push at least four times per limit: fewer samples reduce
+/// the throughput.
 ///
 /// # Examples
 ///
@@ -84,21 +86,22 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// Sets how long [`ready`](Self::ready) waits before it fails. The default is 5 minutes. Later clones inherit the
-    /// timeout.
+    /// Sets how long [`ready`](Self::ready) waits before it fails. The default is 5 minutes. Later
+    /// clones inherit the timeout.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Waits until the next batch may be written. The first call waits for a new sample of each follower.
+    /// Waits until the next batch may be written. The first call waits for a new sample of each
+    /// follower.
     ///
-    /// An unknown, stale or unproven lag counts as too much. So the call also waits while a source fails, or lists
-    /// fewer followers than it [expects](crate::Expected). A wait that is 5 s longer than the limit is logged with its
-    /// reason.
+    /// An unknown, stale or unproven lag counts as too much. So the call also waits while a source
+    /// fails, or lists fewer followers than it [expects](crate::Expected). A wait that is 5 s
+    /// longer than the limit is logged with its reason.
     ///
-    /// If no follower is required and none is listed, batches are admitted at once, with one warning in the log. With
-    /// neither a source nor a follower, the call waits.
+    /// If no follower is required and none is listed, batches are admitted at once, with one
+    /// warning in the log. With neither a source nor a follower, the call waits.
     ///
     /// # Errors
     ///
@@ -109,7 +112,8 @@ impl Throttle {
     ///
     /// # Cancel safety
     ///
-    /// This method is cancel safe. A cancelled call admits no batch, and loses its place in the queue.
+    /// This method is cancel safe. A cancelled call admits no batch, and loses its place in the
+    /// queue.
     pub async fn ready(&mut self) -> Result<(), WaitError> {
         self.end_batch();
         let Ok(start) = tokio::time::timeout(self.timeout, self.gate.admit()).await else {
@@ -122,8 +126,8 @@ impl Throttle {
         Ok(())
     }
 
-    /// Returns why this throttle or a clone is waiting, or `None` if it has not waited since the last batch was
-    /// admitted. Use it in a progress report.
+    /// Returns why this throttle or a clone is waiting, or `None` if it has not waited since the
+    /// last batch was admitted. Use it in a progress report.
     pub fn reason(&self) -> Option<String> {
         lock(&self.gate.state).reason.clone()
     }
@@ -188,8 +192,9 @@ struct GateState {
 impl GateState {
     /// The number of batches that have ended, or still count as running.
     ///
-    /// A running batch expires, because its writer may have finished without dropping its handle. But the writer may
-    /// also wait for a lock, and commit later. So the expiry backs off exponentially while no batch ends.
+    /// A running batch expires, because its writer may have finished without dropping its handle.
+    /// But the writer may also wait for a lock, and commit later. So the expiry backs off
+    /// exponentially while no batch ends.
     fn started(&self, limit: Duration, now: Duration) -> u64 {
         let running = self.running.iter().filter(|start| {
             let backoff = start.saturating_sub(self.unfinished_since.unwrap_or(now));
@@ -267,7 +272,8 @@ impl Gate {
         Ok(reason)
     }
 
-    /// Adds new samples to the windows, and returns the snapshots. A follower without a proven lag loses its window.
+    /// Adds new samples to the windows, and returns the snapshots. A follower without a proven lag
+    /// loses its window.
     fn observe(&self, state: &mut GateState) -> Vec<Snapshot> {
         let now = self.selection.monitor.now();
         let mut earlier = mem::take(&mut state.windows);

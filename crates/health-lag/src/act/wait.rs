@@ -30,7 +30,8 @@ pub(crate) async fn wait_until(
     }
 }
 
-/// The error of [`Throttle::ready`](crate::Throttle::ready) and [`Follower::wait_for`](crate::Follower::wait_for).
+/// The error of [`Throttle::ready`](crate::Throttle::ready) and
+/// [`Follower::wait_for`](crate::Follower::wait_for).
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WaitError {
@@ -49,7 +50,8 @@ pub enum WaitError {
     /// The follower of this name is no longer registered.
     #[error("the follower `{0}` is no longer registered")]
     Unregistered(Arc<str>),
-    /// The follower of this name has only a lag, or its samples are not [waitable](crate::Sample::waitable()).
+    /// The follower of this name has only a lag, or its samples are not
+    /// [waitable](crate::Sample::waitable()).
     #[error("the source of `{0}` does not report which writes are applied; use another source")]
     NoPositions(Arc<str>),
     /// The node is shutting down, or its last `Health` was dropped.
@@ -59,8 +61,8 @@ pub enum WaitError {
 
 debug_as_sentence!(WaitError);
 
-/// The error of routing or throttling by a follower whose source reports only a lower bound of the lag. Use a source
-/// that reads the primary, or [exclude](crate::Selection::exclude) the follower.
+/// The error of routing or throttling by a follower whose source reports only a lower bound of the
+/// lag. Use a source that reads the primary, or [exclude](crate::Selection::exclude) the follower.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the source of `{follower}` cannot prove its lag; use a source that reads the primary and the applied position, or exclude the follower"

@@ -17,7 +17,8 @@ const GRACE: Duration = Duration::from_secs(2);
 /// The poll interval while calls fail at once, so that they notice a recovery soon.
 const RECOVERY_POLL: Duration = Duration::from_millis(100);
 
-/// A position in a leader's log, for [`Follower::wait_for`]. It can be serialized, for example into a session.
+/// A position in a leader's log, for [`Follower::wait_for`]. It can be serialized, for example into
+/// a session.
 ///
 /// A plain `u64` converts into a position in the follower's current epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -27,8 +28,9 @@ pub struct Position {
 }
 
 impl Position {
-    /// Creates a position from an offset in the unit of [`Sample::applied`](crate::Sample::applied), and the epoch in
-    /// which it was written. With the epoch, [`Follower::wait_for`] notices a failover that may have lost the write.
+    /// Creates a position from an offset in the unit of
+    /// [`Sample::applied`](crate::Sample::applied), and the epoch in which it was written. With the
+    /// epoch, [`Follower::wait_for`] notices a failover that may have lost the write.
     pub fn new(offset: u64, epoch: u64) -> Self {
         let epoch = Some(epoch);
         Self { offset, epoch }
@@ -55,19 +57,22 @@ impl From<u64> for Position {
 impl Follower {
     /// Waits until the follower has applied `position`, so that a read from it sees that write.
     ///
-    /// Only the applied position is needed, so the source need not know the primary. While any call waits, the source
-    /// is polled every 10 ms. On PostgreSQL, `health_postgres::lag::write_position` returns the position of a write.
+    /// Only the applied position is needed, so the source need not know the primary. While any call
+    /// waits, the source is polled every 10 ms. On PostgreSQL,
+    /// `health_postgres::lag::write_position` returns the position of a write.
     ///
     /// # Errors
     ///
     /// After an error, read from the leader. The call keeps working while the node drains.
     ///
     /// - [`WaitError::Timeout`] with the reason.
-    /// - [`WaitError::Unavailable`], without waiting, if the follower has left, or is in another epoch: a failover may
-    ///   have lost the write. Also if its source has failed and has had no sample for 2 s, but not while a poll hangs.
-    ///   Also if it lacks the position and is stopped, is stalled, or has applied nothing for `timeout` (at least 2 s,
-    ///   and by default at most 10 s).
-    /// - Another error if the follower is unregistered or has no positions, or if the node has stopped.
+    /// - [`WaitError::Unavailable`], without waiting, if the follower has left, or is in another
+    ///   epoch: a failover may have lost the write. Also if its source has failed and has had no
+    ///   sample for 2 s, but not while a poll hangs. Also if it lacks the position and is stopped,
+    ///   is stalled, or has applied nothing for `timeout` (at least 2 s, and by default at most
+    ///   10 s).
+    /// - Another error if the follower is unregistered or has no positions, or if the node has
+    ///   stopped.
     ///
     /// # Cancel safety
     ///
@@ -119,7 +124,8 @@ impl Follower {
             .request_poll(|leader| self.leader() == Some(leader), interval);
     }
 
-    /// The error while the follower is not registered. It may return for as long as its leader is polled.
+    /// The error while the follower is not registered. It may return for as long as its leader is
+    /// polled.
     fn absence(&self) -> WaitError {
         let sources = lock(&self.shared.sources);
         let mut leaders = sources.iter().map(|source| source.leader.as_str());
@@ -142,7 +148,8 @@ impl Follower {
         let report_interval = last.map(|last| last.report_interval).unwrap_or_default();
         let patience = timeout.max(report_interval.saturating_add(GRACE));
 
-        // A follower that does not respond may restart at an earlier position. One that is ahead has diverged.
+        // A follower that does not respond may restart at an earlier position. One that is ahead
+        // has diverged.
         let is_trusted = status.source_error.is_none()
             && status.evidence != Some(Evidence::Copying)
             && !status.has(Condition::NoData)

@@ -45,8 +45,8 @@ impl AlertState {
         self.fired_at = None;
     }
 
-    /// Updates the alert at `now`, and returns the event to report. `condition` is its level, or `None` if it does
-    /// not hold.
+    /// Updates the alert at `now`, and returns the event to report. `condition` is its level, or
+    /// `None` if it does not hold.
     pub(crate) fn update(
         &mut self,
         kind: AlertKind,
@@ -106,8 +106,8 @@ impl AlertState {
     }
 }
 
-/// Whether one sample can cause the condition by chance. A stall, silence and a prediction have been
-/// confirmed already, and a critical lag does not wait.
+/// Whether one sample can cause the condition by chance. A stall, silence and a prediction have
+/// been confirmed already, and a critical lag does not wait.
 fn is_noisy(kind: AlertKind, level: Level) -> bool {
     matches!(
         (kind, level),

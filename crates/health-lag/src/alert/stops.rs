@@ -1,7 +1,8 @@
-//! Distinguishes a stop of replication that heals by itself from one that lasts or keeps returning. Pure.
+//! Distinguishes a stop of replication that heals by itself from one that lasts or keeps returning.
+//! Pure.
 //!
-//! A restart of the leader stops its followers for some seconds. So a follower may be stopped for a tolerance in total,
-//! which renews once it has replicated for a minute.
+//! A restart of the leader stops its followers for some seconds. So a follower may be stopped for a
+//! tolerance in total, which renews once it has replicated for a minute.
 
 use std::time::Duration;
 
@@ -14,8 +15,8 @@ pub(crate) enum StopState {
     Running,
     /// The alert waits, and the check is only degraded.
     Tolerated,
-    /// The follower has been stopped since its first sample, or since it had no data, and so perhaps for long. The alert
-    /// waits, but the check is unhealthy.
+    /// The follower has been stopped since its first sample, or since it had no data, and so
+    /// perhaps for long. The alert waits, but the check is unhealthy.
     Inherited,
     /// The follower has used up its tolerance.
     Overdue,
@@ -72,7 +73,8 @@ impl Stops {
         }
     }
 
-    /// Records that samples are missing. That time has its own alert, so it counts neither as stopped nor as replicating.
+    /// Records that samples are missing. That time has its own alert, so it counts neither as
+    /// stopped nor as replicating.
     pub(crate) fn lose_track(&mut self) {
         self.phase = Phase::Unknown;
         self.has_replicated = false;
@@ -83,7 +85,8 @@ impl Stops {
 mod tests {
     use super::*;
 
-    /// Plays one letter for each second: `.` replicating, `s` stopped, `?` no data. Returns the last state.
+    /// Plays one letter for each second: `.` replicating, `s` stopped, `?` no data. Returns the
+    /// last state.
     fn play(seconds: &str) -> StopState {
         let mut stops = Stops::default();
         let mut state = StopState::Running;

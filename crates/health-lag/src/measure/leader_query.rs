@@ -1,4 +1,5 @@
-//! Lets a source for a single replica say that it is waiting for the leader, so that a timeout names the right server.
+//! Lets a source for a single replica say that it is waiting for the leader, so that a timeout
+//! names the right server.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,8 +30,9 @@ impl LeaderQuery {
     }
 }
 
-/// Awaits a query that the source of the single replica `follower` sends to the leader. If the query fails, or the
-/// poll times out meanwhile, the check and the log name the leader instead of the replica.
+/// Awaits a query that the source of the single replica `follower` sends to the leader. If the
+/// query fails, or the poll times out meanwhile, the check and the log name the leader instead of
+/// the replica.
 ///
 /// # Errors
 ///

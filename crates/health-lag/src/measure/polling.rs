@@ -34,20 +34,23 @@ const MAX_BACKOFF: Duration = Duration::from_secs(10);
 const TICK: Duration = Duration::from_secs(1);
 
 impl LagMonitor {
-    /// Prepares to poll `source` for the followers of `leader`. Set options on the returned [`Poller`], and then
-    /// [start](Poller::start) it.
+    /// Prepares to poll `source` for the followers of `leader`. Set options on the returned
+    /// [`Poller`], and then [start](Poller::start) it.
     ///
-    /// The monitor registers the followers that the source lists, and those that are expected by name. A follower that
-    /// is no longer listed leaves the monitor, with a line in the log. That raises an alert only if fewer remain than
-    /// the source [expects](LagSource::expected). The follower's [handles](crate::Follower) work again when it returns.
-    /// Followers of one source that share a name are monitored as one, with the lag of the slowest. If two sources of one
-    /// leader use the same name, give one a [prefix](Poller::prefix): otherwise they are merged, and the last sample wins.
+    /// The monitor registers the followers that the source lists, and those that are expected by
+    /// name. A follower that is no longer listed leaves the monitor, with a line in the log. That
+    /// raises an alert only if fewer remain than the source [expects](LagSource::expected). The
+    /// follower's [handles](crate::Follower) work again when it returns. Followers of one source
+    /// that share a name are monitored as one, with the lag of the slowest. If two sources of one
+    /// leader use the same name, give one a [prefix](Poller::prefix): otherwise they are merged,
+    /// and the last sample wins.
     ///
-    /// While polls fail, the followers have no data, and their status shows the reason. If no follower is known, the
-    /// source raises that alert itself.
+    /// While polls fail, the followers have no data, and their status shows the reason. If no
+    /// follower is known, the source raises that alert itself.
     ///
-    /// Characters that are not allowed in a name become `_`. A source may have 10,000 followers. Further followers, and
-    /// those that cannot be registered, for example because another leader has a follower of that name, degrade the check.
+    /// Characters that are not allowed in a name become `_`. A source may have 10,000 followers.
+    /// Further followers, and those that cannot be registered, for example because another leader
+    /// has a follower of that name, degrade the check.
     ///
     /// # Examples
     ///
@@ -92,8 +95,8 @@ impl LagMonitor {
 
 /// A builder that sets how a source is polled, from [`LagMonitor::poll`].
 ///
-/// By default the source is polled every second, and each poll may take 5 s. After consecutive failures the interval
-/// doubles, up to ten intervals or 10 s.
+/// By default the source is polled every second, and each poll may take 5 s. After consecutive
+/// failures the interval doubles, up to ten intervals or 10 s.
 #[must_use = "a poller does nothing until it is started"]
 pub struct Poller {
     followers: PolledFollowers,
@@ -115,48 +118,53 @@ impl fmt::Debug for Poller {
 }
 
 impl Poller {
-    /// Requires a follower by name. Use it for a follower that no other can replace, such as the only one in a region.
+    /// Requires a follower by name. Use it for a follower that no other can replace, such as the
+    /// only one in a region.
     ///
-    /// The follower has no data while the source does not list it, even if it has become the leader. Where roles
-    /// change, rely on the [number](crate::Expected::AtLeast) instead.
+    /// The follower has no data while the source does not list it, even if it has become the
+    /// leader. Where roles change, rely on the [number](crate::Expected::AtLeast) instead.
     pub fn expect_follower(mut self, follower: impl Into<String>) -> Self {
         self.followers.expect(&follower.into());
         self
     }
 
-    /// Sets a prefix for the name of each follower. Use it when several sources list followers with the same name.
+    /// Sets a prefix for the name of each follower. Use it when several sources list followers with
+    /// the same name.
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.followers.prefix = prefix.into();
         self
     }
 
-    /// Sets the time from the start of one poll to the start of the next. The default is 1 s. Calls that [act on
-    /// lag](crate#acting-on-lag) shorten it while they are in use.
+    /// Sets the time from the start of one poll to the start of the next. The default is 1 s. Calls
+    /// that [act on lag](crate#acting-on-lag) shorten it while they are in use.
     pub fn interval(mut self, interval: Duration) -> Self {
         self.interval = interval;
         self
     }
 
-    /// Sets how long a poll may take before it is cancelled and counts as failed. The default is 5 s.
+    /// Sets how long a poll may take before it is cancelled and counts as failed. The default is
+    /// 5 s.
     pub fn timeout(mut self, limit: Duration) -> Self {
         self.timeout = limit;
         self
     }
 
-    /// Applies the service's configuration. Its values override the other setters, even those that are called later.
+    /// Applies the service's configuration. Its values override the other setters, even those that
+    /// are called later.
     #[cfg(feature = "deserialize")]
     pub fn configure(mut self, config: &PollConfig) -> Self {
         self.configs.push(config.clone());
         self
     }
 
-    /// Starts polling, at once if the node is running, and otherwise from [`Health::start`](health_core::Health::start)
-    /// on. Polling ends with the node, so you may drop the returned handle.
+    /// Starts polling, at once if the node is running, and otherwise from
+    /// [`Health::start`](health_core::Health::start) on. Polling ends with the node, so you may
+    /// drop the returned handle.
     ///
     /// # Errors
     ///
-    /// Fails if an option of the source is invalid, if the interval or the timeout is zero or longer than a day, if an
-    /// expected follower cannot be registered, or if the node has stopped.
+    /// Fails if an option of the source is invalid, if the interval or the timeout is zero or
+    /// longer than a day, if an expected follower cannot be registered, or if the node has stopped.
     pub fn start(mut self) -> Result<Polling, LagError> {
         self.source
             .validate()
@@ -200,7 +208,8 @@ impl Poller {
     }
 
     async fn run(mut self, publish: watch::Sender<Arc<PollState>>, stop: watch::Sender<bool>) {
-        // `Polling::stop` waits until this receiver is dropped, so it never waits for an unstarted node.
+        // `Polling::stop` waits until this receiver is dropped, so it never waits for an unstarted
+        // node.
         let mut stopped = stop.subscribe();
         tokio::select! {
             biased;
@@ -258,7 +267,8 @@ impl Poller {
 
             match failures {
                 0 => self.pause(begin, latency).await,
-                // A caller that waits for a sample need not wait a whole interval after a single failure.
+                // A caller that waits for a sample need not wait a whole interval after a single
+                // failure.
                 1 => self.pause(end, Duration::ZERO).await,
                 _ => {
                     let mut pause = self.backoff(failures);
@@ -272,7 +282,8 @@ impl Poller {
         }
     }
 
-    /// Awaits `work`, and meanwhile updates the alert for a failing source, so that a backoff does not delay it.
+    /// Awaits `work`, and meanwhile updates the alert for a failing source, so that a backoff does
+    /// not delay it.
     async fn report_outage_during<F: Future>(
         &mut self,
         work: F,
@@ -288,8 +299,8 @@ impl Poller {
         }
     }
 
-    /// Waits for the end of the interval, or of a shorter one that is requested. Requests keep the source busy for at
-    /// most half of the time.
+    /// Waits for the end of the interval, or of a shorter one that is requested. Requests keep the
+    /// source busy for at most half of the time.
     async fn pause(&self, begin: Instant, latency: Duration) {
         let mut requested = self.requested.subscribe();
         loop {
@@ -301,8 +312,8 @@ impl Poller {
         }
     }
 
-    /// The time until just before the failures raise an alert, unless that has passed. A poll at that moment keeps the
-    /// backoff from shortening the tolerance.
+    /// The time until just before the failures raise an alert, unless that has passed. A poll at
+    /// that moment keeps the backoff from shortening the tolerance.
     fn time_until_last_chance(&self, state: &PollState) -> Option<Duration> {
         let shared = &self.followers.monitor.shared;
         let silence = shared.now().saturating_sub(state.succeeded_at?);
@@ -351,8 +362,8 @@ async fn poll(
     }
 }
 
-/// A handle on a source that is being polled. Use it to inspect the polls or to stop them. Dropping the handle does not
-/// stop them.
+/// A handle on a source that is being polled. Use it to inspect the polls or to stop them. Dropping
+/// the handle does not stop them.
 #[derive(Clone, Debug)]
 pub struct Polling {
     stop: watch::Sender<bool>,
@@ -365,8 +376,8 @@ impl Polling {
         self.state.borrow().clone()
     }
 
-    /// Waits for a poll that this handle has not returned yet, and returns the newest one. Returns `None` once polling
-    /// has ended. Use it to wait for the first poll, or in a test.
+    /// Waits for a poll that this handle has not returned yet, and returns the newest one. Returns
+    /// `None` once polling has ended. Use it to wait for the first poll, or in a test.
     ///
     /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<Arc<PollState>> {
@@ -374,8 +385,9 @@ impl Polling {
         Some(self.state.borrow_and_update().clone())
     }
 
-    /// Stops polling, and removes the source and its followers from the monitor. Use it when a database is retired
-    /// while the service keeps running. No sample arrives after this method returns.
+    /// Stops polling, and removes the source and its followers from the monitor. Use it when a
+    /// database is retired while the service keeps running. No sample arrives after this method
+    /// returns.
     ///
     /// Polling stops even if the future is cancelled after its first poll.
     pub async fn stop(self) {

@@ -70,8 +70,8 @@ pub(crate) struct Leader {
 }
 
 impl Leader {
-    /// Adds a sample of a follower. `previous` is its previous one. The positions were read between `started`
-    /// and `at`.
+    /// Adds a sample of a follower. `previous` is its previous one. The positions were read between
+    /// `started` and `at`.
     pub(crate) fn measure(
         &mut self,
         previous: &mut Option<PreviousSample>,
@@ -144,10 +144,12 @@ impl Leader {
         }
     }
 
-    /// For how long a follower in another epoch is known to have applied nothing of the current history.
+    /// For how long a follower in another epoch is known to have applied nothing of the current
+    /// history.
     ///
-    /// Epochs have no order, so a follower that has joined during this history may be the first to report the next one.
-    /// It is behind only for as long as other samples show that this history continues.
+    /// Epochs have no order, so a follower that has joined during this history may be the first to
+    /// report the next one. It is behind only for as long as other samples show that this history
+    /// continues.
     fn time_left_behind(&self, first_seen: Duration, at: Duration) -> Duration {
         if first_seen < self.started {
             at.saturating_sub(self.started)
@@ -156,7 +158,8 @@ impl Leader {
         }
     }
 
-    /// A slow poll may have waited before or after it read `position`. The leader's rate suggests which.
+    /// A slow poll may have waited before or after it read `position`. The leader's rate suggests
+    /// which.
     fn estimate_read_time(&self, position: u64, started: Started, end: Duration) -> Duration {
         match started {
             Started::At(started) if end.saturating_sub(started) >= SLOW_POLL => {

@@ -1,7 +1,7 @@
 //! Estimates the lag of a follower that reports its position only from time to time.
 //!
-//! Between two reports the known position ages, although the follower keeps applying. So the lag at the last
-//! report holds until the next report is overdue.
+//! Between two reports the known position ages, although the follower keeps applying. So the lag at
+//! the last report holds until the next report is overdue.
 
 use std::time::Duration;
 
@@ -13,15 +13,16 @@ const OVERDUE: f64 = 1.5;
 /// The last report of a follower.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Report {
-    /// When the report was first seen. While the follower has nothing to apply, each sample counts as one.
+    /// When the report was first seen. While the follower has nothing to apply, each sample counts
+    /// as one.
     pub(crate) at: Duration,
     applied: u64,
     lag: Duration,
 }
 
 impl Report {
-    /// The last report after `sample`. `age` is that of the oldest entry that is not reported as applied, and
-    /// `elapsed` is the time since the previous sample.
+    /// The last report after `sample`. `age` is that of the oldest entry that is not reported as
+    /// applied, and `elapsed` is the time since the previous sample.
     pub(crate) fn after(
         last: Option<Self>,
         sample: &Sample,

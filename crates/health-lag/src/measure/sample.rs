@@ -8,8 +8,9 @@ use crate::convert::seconds;
 
 /// The positions of a leader and its follower at one moment.
 ///
-/// [Push](crate::Follower::push) a sample, or return it from a [`LagSource`](crate::LagSource). Positions are whole
-/// numbers that grow, such as bytes of a log, entries or transactions. Most sources need only [`new`](Self::new).
+/// [Push](crate::Follower::push) a sample, or return it from a [`LagSource`](crate::LagSource).
+/// Positions are whole numbers that grow, such as bytes of a log, entries or transactions. Most
+/// sources need only [`new`](Self::new).
 ///
 /// # Examples
 ///
@@ -51,7 +52,8 @@ pub struct Sample {
     pub contiguous: Option<u64>,
     /// How large the lag may be although the positions do not show it.
     pub(crate) possible_lag: Duration,
-    /// The interval at which the follower reports its position; zero if the position is always current.
+    /// The interval at which the follower reports its position; zero if the position is always
+    /// current.
     #[doc(hidden)]
     pub report_interval: Duration,
     /// The follower still copies data from before its position.
@@ -64,12 +66,13 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// Creates a sample from the positions up to which the leader has written and the follower has applied.
+    /// Creates a sample from the positions up to which the leader has written and the follower has
+    /// applied.
     ///
-    /// Read `leader` from the leader itself, after `applied`. A follower can overtake a cached position, and then
-    /// counts as [ahead](crate::Condition::FollowerAhead). So pass a cached one as `leader.max(applied)`, which also
-    /// hides a real divergence. If you route reads or throttle writes, also mark that sample as
-    /// [unproven](Self::unproven()).
+    /// Read `leader` from the leader itself, after `applied`. A follower can overtake a cached
+    /// position, and then counts as [ahead](crate::Condition::FollowerAhead). So pass a cached one
+    /// as `leader.max(applied)`, which also hides a real divergence. If you route reads or throttle
+    /// writes, also mark that sample as [unproven](Self::unproven()).
     pub fn new(leader: u64, applied: u64) -> Self {
         Self {
             leader,
@@ -90,35 +93,38 @@ impl Sample {
         }
     }
 
-    /// Sets when the reading of the positions started. Use it on a pushed sample if you route reads or throttle writes.
+    /// Sets when the reading of the positions started. Use it on a pushed sample if you route reads
+    /// or throttle writes.
     ///
-    /// A response may arrive late, so without this time a sample proves only what held at the previous push, and the
-    /// first sample proves nothing. That raises the [proven bound](crate::FollowerStatus::lag_at_most), but not the lag
-    /// or its level. For a polled source the default is the start of the poll.
+    /// A response may arrive late, so without this time a sample proves only what held at the
+    /// previous push, and the first sample proves nothing. That raises the
+    /// [proven bound](crate::FollowerStatus::lag_at_most), but not the lag or its level. For a
+    /// polled source the default is the start of the poll.
     pub fn started(mut self, at: Instant) -> Self {
         self.started = Some(at);
         self
     }
 
-    /// Sets the position up to which the follower has received the log. With it, the status can distinguish a slow link
-    /// from a follower that applies slowly.
+    /// Sets the position up to which the follower has received the log. With it, the status can
+    /// distinguish a slow link from a follower that applies slowly.
     pub fn received(mut self, position: impl Into<Option<u64>>) -> Self {
         self.received = position.into();
         self
     }
 
-    /// Sets how much log the leader keeps for a replication slot. It counts for the limits on the backlog.
+    /// Sets how much log the leader keeps for a replication slot. It counts for the limits on the
+    /// backlog.
     #[doc(hidden)]
     pub fn retained(mut self, size: impl Into<Option<u64>>) -> Self {
         self.retained = size.into();
         self
     }
 
-    /// Sets the lag that the server itself reports. Use it so that a follower that is already far behind when the
-    /// monitor starts raises an alert at once.
+    /// Sets the lag that the server itself reports. Use it so that a follower that is already far
+    /// behind when the monitor starts raises an alert at once.
     ///
-    /// The value raises a lower bound, and is ignored while the positions give the exact lag. It must stay small while
-    /// the leader is idle.
+    /// The value raises a lower bound, and is ignored while the positions give the exact lag. It
+    /// must stay small while the leader is idle.
     pub fn reported_lag(mut self, lag: impl Into<Option<Duration>>) -> Self {
         self.reported_lag = lag.into();
         self
@@ -126,78 +132,85 @@ impl Sample {
 
     /// Sets whether the positions give only a lower bound of the lag. The default is false.
     ///
-    /// Use it if `leader` is only the follower's view of its leader. The follower can then be healthy, but never counts
-    /// as caught up, and cannot be used to route reads or throttle writes.
+    /// Use it if `leader` is only the follower's view of its leader. The follower can then be
+    /// healthy, but never counts as caught up, and cannot be used to route reads or throttle
+    /// writes.
     pub fn unproven(mut self, is_unproven: bool) -> Self {
         self.unproven = is_unproven;
         self
     }
 
-    /// Sets whether the server reports that the follower has stopped receiving or applying the log. The default is
-    /// false.
+    /// Sets whether the server reports that the follower has stopped receiving or applying the log.
+    /// The default is false.
     ///
-    /// A stopped follower is [stalled](crate::Condition::Stalled) at once, even if it has nothing to apply. Its
-    /// [alert](crate::AlertKind::Stalled) waits, and the check is only degraded meanwhile.
+    /// A stopped follower is [stalled](crate::Condition::Stalled) at once, even if it has nothing
+    /// to apply. Its [alert](crate::AlertKind::Stalled) waits, and the check is only degraded
+    /// meanwhile.
     pub fn stopped(mut self, is_stopped: bool) -> Self {
         self.stopped = is_stopped;
         self
     }
 
-    /// Sets whether only the start of one entry lies between `applied` and `leader`. The follower cannot apply that
-    /// entry yet, so it is not behind.
+    /// Sets whether only the start of one entry lies between `applied` and `leader`. The follower
+    /// cannot apply that entry yet, so it is not behind.
     #[doc(hidden)]
     pub fn partial_entry(mut self, is_partial: bool) -> Self {
         self.partial_entry = is_partial;
         self
     }
 
-    /// Sets whether a read from the follower sees each write whose position is at most `applied`. The default is true.
+    /// Sets whether a read from the follower sees each write whose position is at most `applied`.
+    /// The default is true.
     ///
-    /// Set it to false if `applied` counts something else, such as heartbeats or entries that are only stored.
-    /// [`Follower::wait_for`](crate::Follower::wait_for) then returns an error instead of allowing a stale read.
+    /// Set it to false if `applied` counts something else, such as heartbeats or entries that are
+    /// only stored. [`Follower::wait_for`](crate::Follower::wait_for) then returns an error instead
+    /// of allowing a stale read.
     pub fn waitable(mut self, is_waitable: bool) -> Self {
         self.waitable = is_waitable;
         self
     }
 
-    /// Sets how far a follower that applies out of order has applied without a gap. `wait_for` then uses this position
-    /// instead of `applied`.
+    /// Sets how far a follower that applies out of order has applied without a gap. `wait_for` then
+    /// uses this position instead of `applied`.
     #[doc(hidden)]
     pub fn contiguous(mut self, position: u64) -> Self {
         self.contiguous = Some(position);
         self
     }
 
-    /// Sets how large the lag may be although the positions do not show it, such as the age of the last applied
-    /// heartbeat. It raises no alert, but counts for routing and the throttle. [`Duration::MAX`] means that there is no
-    /// bound.
+    /// Sets how large the lag may be although the positions do not show it, such as the age of the
+    /// last applied heartbeat. It raises no alert, but counts for routing and the throttle.
+    /// [`Duration::MAX`] means that there is no bound.
     #[doc(hidden)]
     pub fn possible_lag(mut self, lag: Duration) -> Self {
         self.possible_lag = lag;
         self
     }
 
-    /// Sets how often the follower reports its position. The default is zero, for a position that is always current.
-    /// Use it for a consumer that commits only every few seconds.
+    /// Sets how often the follower reports its position. The default is zero, for a position that
+    /// is always current. Use it for a consumer that commits only every few seconds.
     ///
-    /// The lag at the last report then holds for up to 1.5 intervals, and a stall takes at least 2 intervals. Routing
-    /// and the throttle still count everything that is not reported as not applied.
+    /// The lag at the last report then holds for up to 1.5 intervals, and a stall takes at least 2
+    /// intervals. Routing and the throttle still count everything that is not reported as not
+    /// applied.
     pub fn report_interval(mut self, interval: Duration) -> Self {
         self.report_interval = interval;
         self
     }
 
-    /// Sets whether the follower is still copying data from before its position. That raises no alert, but the check
-    /// is degraded, the lag is not proven, and `wait_for` waits.
+    /// Sets whether the follower is still copying data from before its position. That raises no
+    /// alert, but the check is degraded, the lag is not proven, and `wait_for` waits.
     #[doc(hidden)]
     pub fn copying(mut self, is_copying: bool) -> Self {
         self.copying = is_copying;
         self
     }
 
-    /// Sets the history to which the positions belong, such as a timeline or a term. The default is 0.
+    /// Sets the history to which the positions belong, such as a timeline or a term. The default
+    /// is 0.
     ///
-    /// Use it if positions can repeat after a failover. The monitor does not compare positions of different epochs.
+    /// Use it if positions can repeat after a failover. The monitor does not compare positions of
+    /// different epochs.
     pub fn epoch(mut self, epoch: u64) -> Self {
         self.epoch = epoch;
         self
@@ -217,20 +230,22 @@ impl Sample {
     }
 }
 
-/// The evidence on which a lag is based. Only the positions of the leader give an [exact](Lag::Exact) lag.
+/// The evidence on which a lag is based. Only the positions of the leader give an
+/// [exact](Lag::Exact) lag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Evidence {
     /// The lag follows from the positions of the leader, or was measured by the service.
     Leader,
-    /// The lag is the server's [report](Sample::reported_lag()), because the follower has not yet reached the first
-    /// position that the monitor saw on the leader.
+    /// The lag is the server's [report](Sample::reported_lag()), because the follower has not yet
+    /// reached the first position that the monitor saw on the leader.
     Reported,
-    /// The follower has not yet reached the first position that the monitor saw on the leader, and the server reports
-    /// no plausible lag.
+    /// The follower has not yet reached the first position that the monitor saw on the leader, and
+    /// the server reports no plausible lag.
     Incomplete,
-    /// The follower is still copying older data, like a new PostgreSQL subscriber. The check is degraded meanwhile.
+    /// The follower is still copying older data, like a new PostgreSQL subscriber. The check is
+    /// degraded meanwhile.
     Copying,
     /// The source [cannot prove](Sample::unproven()) the lag, however long it is polled.
     Unprovable,
@@ -241,10 +256,11 @@ pub enum Evidence {
 #[serde(tag = "kind", content = "seconds", rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Lag {
-    /// The lag is interpolated between two known positions of the leader. It is accurate to about one interval between
-    /// samples, or to a quarter of the lag if that is more.
+    /// The lag is interpolated between two known positions of the leader. It is accurate to about
+    /// one interval between samples, or to a quarter of the lag if that is more.
     Exact(#[serde(serialize_with = "seconds")] Duration),
-    /// The lag is an estimate, after slow or missed polls or between two [reports](Sample::report_interval()).
+    /// The lag is an estimate, after slow or missed polls or between two
+    /// [reports](Sample::report_interval()).
     Estimated(#[serde(serialize_with = "seconds")] Duration),
     /// The lag is at least this much. The [`Evidence`] says why only a lower bound is known.
     AtLeast(#[serde(serialize_with = "seconds")] Duration),

@@ -21,8 +21,9 @@ const MAX_SHORT_MESSAGE: usize = 256;
 /// Implement it for a system that has no ready-made source, and pass it to
 /// [`LagMonitor::poll`](crate::LagMonitor::poll), which adds the timeout and the backoff.
 ///
-/// A poll must not block the thread, and is cancelled at its timeout, at any `await`. Return an error for a position
-/// that is unknown. After an error, a timeout or a panic the followers have no data, never a lag of zero.
+/// A poll must not block the thread, and is cancelled at its timeout, at any `await`. Return an
+/// error for a position that is unknown. After an error, a timeout or a panic the followers have no
+/// data, never a lag of zero.
 ///
 /// # Examples
 ///
@@ -49,15 +50,17 @@ const MAX_SHORT_MESSAGE: usize = 256;
 /// ```
 #[async_trait]
 pub trait LagSource: Send + Sync + 'static {
-    /// Returns the followers that there should be. The monitor calls it once, before the first poll.
+    /// Returns the followers that there should be. The monitor calls it once, before the first
+    /// poll.
     fn expected(&self) -> Expected;
 
-    /// Reads the positions. Unless all are read at once, read those of the followers first: otherwise a
-    /// follower may seem to be ahead.
+    /// Reads the positions. Unless all are read at once, read those of the followers first:
+    /// otherwise a follower may seem to be ahead.
     ///
     /// # Errors
     ///
-    /// Return an error if nothing could be read. The error of a single follower belongs in its reading.
+    /// Return an error if nothing could be read. The error of a single follower belongs in its
+    /// reading.
     async fn poll(&self) -> Result<Readings, SourceError>;
 
     /// Checks the options of the source. Implement it so that a mistake fails
@@ -75,15 +78,16 @@ pub trait LagSource: Send + Sync + 'static {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Expected {
-    /// The source should list at least this many followers, whatever their names. Each reading counts, so two
-    /// connections with one name are two.
+    /// The source should list at least this many followers, whatever their names. Each reading
+    /// counts, so two connections with one name are two.
     ///
-    /// With fewer, the check is degraded and the throttle waits. After the [`silence`](crate::LagOptions::silence), or
-    /// three poll intervals if that is longer, the check is unhealthy and [one
-    /// alert](crate::AlertKind::TooFewFollowers) fires. Zero suits a database without replicas, as on a laptop.
+    /// With fewer, the check is degraded and the throttle waits. After the
+    /// [`silence`](crate::LagOptions::silence), or three poll intervals if that is longer, the
+    /// check is unhealthy and [one alert](crate::AlertKind::TooFewFollowers) fires. Zero suits a
+    /// database without replicas, as on a laptop.
     AtLeast(usize),
-    /// The source reads a single replica, and should list it under this name. The follower is registered before the
-    /// first poll.
+    /// The source reads a single replica, and should list it under this name. The follower is
+    /// registered before the first poll.
     Named(String),
 }
 
@@ -102,9 +106,9 @@ impl Readings {
         Self::default()
     }
 
-    /// Creates the result for a server that has nothing to report in its current role, such as a promoted replica or a
-    /// Raft node that is not the leader. The followers that the source [expects](LagSource::expected) are not required
-    /// meanwhile.
+    /// Creates the result for a server that has nothing to report in its current role, such as a
+    /// promoted replica or a Raft node that is not the leader. The followers that the source
+    /// [expects](LagSource::expected) are not required meanwhile.
     pub fn inactive() -> Self {
         Self {
             is_inactive: true,
@@ -118,8 +122,8 @@ impl Readings {
         self
     }
 
-    /// Adds the position of the leader itself, so that the monitor knows its progress even while it has no followers. A
-    /// new [epoch](Sample::epoch()) means a new leader.
+    /// Adds the position of the leader itself, so that the monitor knows its progress even while it
+    /// has no followers. A new [epoch](Sample::epoch()) means a new leader.
     pub fn leader(mut self, position: u64, epoch: u64) -> Self {
         self.leader = Some((position, epoch));
         self
@@ -131,7 +135,8 @@ impl Readings {
     }
 }
 
-/// The result of a source's last poll and its counts so far, from [`Polling::state`](crate::Polling::state).
+/// The result of a source's last poll and its counts so far, from
+/// [`Polling::state`](crate::Polling::state).
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct PollState {
@@ -147,7 +152,8 @@ pub struct PollState {
     pub epoch: Option<u64>,
     /// The last reading of each follower, by the name that the source uses.
     pub followers: BTreeMap<String, FollowerReading>,
-    /// The number of [required](Expected::AtLeast) followers that were missing at the last successful poll.
+    /// The number of [required](Expected::AtLeast) followers that were missing at the last
+    /// successful poll.
     pub missing: usize,
     /// The number of followers that the monitor refused at the last successful poll.
     pub unmonitored: usize,
@@ -193,7 +199,8 @@ pub struct FollowerReading {
 }
 
 impl FollowerReading {
-    /// Creates a reading for the named follower. Pass an error if only this follower's positions are unknown.
+    /// Creates a reading for the named follower. Pass an error if only this follower's positions
+    /// are unknown.
     pub fn new(follower: impl Into<String>, sample: Result<Sample, SourceError>) -> Self {
         Self {
             follower: follower.into(),
@@ -203,7 +210,8 @@ impl FollowerReading {
         }
     }
 
-    /// Adds a known cause of lag, such as `replay is paused`. The check and the alerts show it to operators.
+    /// Adds a known cause of lag, such as `replay is paused`. The check and the alerts show it to
+    /// operators.
     pub fn remark(mut self, remark: impl Into<String>) -> Self {
         self.remark = Some(remark.into());
         self
@@ -231,8 +239,8 @@ impl FollowerReading {
 
 /// The error of a source that cannot read its positions.
 ///
-/// It has a public message, which the check and the status page show, and optionally an underlying error, which only
-/// the log shows. `Display` and `Debug` print only the message.
+/// It has a public message, which the check and the status page show, and optionally an underlying
+/// error, which only the log shows. `Display` and `Debug` print only the message.
 ///
 /// # Examples
 ///
@@ -253,7 +261,8 @@ pub struct SourceError {
 }
 
 impl SourceError {
-    /// Creates an error whose public `message` says what was observed. The monitor removes credentials from it.
+    /// Creates an error whose public `message` says what was observed. The monitor removes
+    /// credentials from it.
     pub fn new(message: impl Into<Cow<'static, str>>) -> Self {
         Self {
             message: message.into(),
@@ -263,9 +272,11 @@ impl SourceError {
         }
     }
 
-    /// Sets whether the error lasts until a configuration is changed, like a wrong password. The default is false.
+    /// Sets whether the error lasts until a configuration is changed, like a wrong password. The
+    /// default is false.
     ///
-    /// The source is still polled, but [`Throttle::ready`](crate::Throttle::ready) fails instead of waiting.
+    /// The source is still polled, but [`Throttle::ready`](crate::Throttle::ready) fails instead of
+    /// waiting.
     pub fn permanent(mut self, is_permanent: bool) -> Self {
         self.is_permanent = is_permanent;
         self
@@ -276,20 +287,23 @@ impl SourceError {
         self.is_permanent
     }
 
-    /// Marks the leader as the server that has the problem. Use it in a source for a [single replica](Expected::Named),
-    /// whose errors the check and the log otherwise report under the name of that replica.
+    /// Marks the leader as the server that has the problem. Use it in a source for a
+    /// [single replica](Expected::Named), whose errors the check and the log otherwise report under
+    /// the name of that replica.
     pub fn of_leader(mut self) -> Self {
         self.is_of_leader = true;
         self
     }
 
-    /// Marks the leader, and names it in the message too, because the status of `follower` shows that message.
+    /// Marks the leader, and names it in the message too, because the status of `follower` shows
+    /// that message.
     pub(crate) fn of_primary_of(mut self, follower: &str) -> Self {
         self.message = format!("the primary of {follower}: {}", self.message).into();
         self.of_leader()
     }
 
-    /// Adds the underlying error, which only the log shows. Use it for a client's error, which may name users or hosts.
+    /// Adds the underlying error, which only the log shows. Use it for a client's error, which may
+    /// name users or hosts.
     pub fn with_error(mut self, error: impl Into<BoxError>) -> Self {
         self.error = Some(Arc::from(error.into()));
         self

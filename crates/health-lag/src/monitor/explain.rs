@@ -83,9 +83,11 @@ fn ahead(crossing: Crossing) -> Option<String> {
 }
 
 impl FollowerStatus {
-    /// Describes the status for people, for example in a progress report. The wording may change between releases.
+    /// Describes the status for people, for example in a progress report. The wording may change
+    /// between releases.
     ///
-    /// A typical result is `lag 12.3 s, growing 0.61 s/s, predicted 48.9 s in 60 s, reaches 30 s in 29 s (22–41 s)`.
+    /// A typical result is
+    /// `lag 12.3 s, growing 0.61 s/s, predicted 48.9 s in 60 s, reaches 30 s in 29 s (22–41 s)`.
     /// `Display` prints the same after the follower's name.
     pub fn explain(&self) -> String {
         let because = self.because();
@@ -227,7 +229,8 @@ pub(crate) fn firing(
     format!("{} {problem}{}", status.follower, status.because())
 }
 
-/// Names the lag or the backlog with its limit for `level`, whichever is the larger share of that limit.
+/// Names the lag or the backlog with its limit for `level`, whichever is the larger share of that
+/// limit.
 fn over_limit(level: Level, status: &FollowerStatus, policy: &LagPolicy) -> String {
     let (limit, backlog_limit) = match level {
         Level::Critical => (policy.critical, policy.critical_backlog),
@@ -245,7 +248,8 @@ fn over_limit(level: Level, status: &FollowerStatus, policy: &LagPolicy) -> Stri
     }
 }
 
-/// Whether the end of an alert is good news. A prediction may be withdrawn while the lag is still high.
+/// Whether the end of an alert is good news. A prediction may be withdrawn while the lag is still
+/// high.
 pub(crate) fn is_recovery(kind: AlertKind, status: &FollowerStatus) -> bool {
     let is_still_high = kind == AlertKind::PredictedBreach && status.level >= Level::Warning;
     !is_still_high && !is_superseded(kind, status)

@@ -21,14 +21,15 @@ pub(crate) struct Snapshot {
     pub(crate) last: Option<LastSample>,
 }
 
-/// A handle on one follower of a [`LagMonitor`](crate::LagMonitor). Use it to push samples, to read the status, or to
-/// [wait for a write](Self::wait_for).
+/// A handle on one follower of a [`LagMonitor`](crate::LagMonitor). Use it to push samples, to read
+/// the status, or to [wait for a write](Self::wait_for).
 ///
-/// Clones are cheap and refer to the same follower. Dropping a handle does not [unregister](Self::unregister) the
-/// follower, so a follower that gets no more samples raises an alert.
+/// Clones are cheap and refer to the same follower. Dropping a handle does not
+/// [unregister](Self::unregister) the follower, so a follower that gets no more samples raises an
+/// alert.
 ///
-/// A polled follower is unregistered while its source does not list it. A handle has no status meanwhile, and works
-/// again when the follower returns.
+/// A polled follower is unregistered while its source does not list it. A handle has no status
+/// meanwhile, and works again when the follower returns.
 #[derive(Clone, Debug)]
 pub struct Follower {
     pub(crate) shared: Arc<Shared>,
@@ -50,10 +51,12 @@ impl Follower {
         self.entry.leader.as_deref()
     }
 
-    /// Records the current positions of the follower and its leader. Call it regularly, even while they do not change.
+    /// Records the current positions of the follower and its leader. Call it regularly, even while
+    /// they do not change.
     ///
-    /// Read the follower's position before the leader's; otherwise the follower may seem to be ahead. If you route
-    /// reads or throttle writes, also say when the reading [started](Sample::started()).
+    /// Read the follower's position before the leader's; otherwise the follower may seem to be
+    /// ahead. If you route reads or throttle writes, also say when the reading
+    /// [started](Sample::started()).
     ///
     /// # Errors
     ///
@@ -66,11 +69,11 @@ impl Follower {
         self.observe(at, &Measurement::Positions(sample))
     }
 
-    /// Records a lag that was measured elsewhere, and the number of entries that are not applied yet. Use it for a
-    /// follower whose positions are unknown.
+    /// Records a lag that was measured elsewhere, and the number of entries that are not applied
+    /// yet. Use it for a follower whose positions are unknown.
     ///
-    /// The measurement may be as old as the previous push, so the time since then adds to the [proven
-    /// bound](FollowerStatus::lag_at_most).
+    /// The measurement may be as old as the previous push, so the time since then adds to the
+    /// [proven bound](FollowerStatus::lag_at_most).
     ///
     /// # Errors
     ///
@@ -109,11 +112,11 @@ impl Follower {
         Ok(())
     }
 
-    /// Records why the positions could not be read. Call it instead of [`push`](Self::push), so that the status and the
-    /// alerts show the reason.
+    /// Records why the positions could not be read. Call it instead of [`push`](Self::push), so
+    /// that the status and the alerts show the reason.
     ///
-    /// The follower is at least degraded until its next sample. The monitor removes credentials from the message, and
-    /// keeps its first 256 bytes.
+    /// The follower is at least degraded until its next sample. The monitor removes credentials
+    /// from the message, and keeps its first 256 bytes.
     ///
     /// # Examples
     ///
@@ -200,8 +203,8 @@ impl Follower {
         Some(inspect(tracker))
     }
 
-    /// Predicts the lag `horizon` after the last sample, if the current rate continues. Returns `None` if the lag is
-    /// unknown.
+    /// Predicts the lag `horizon` after the last sample, if the current rate continues. Returns
+    /// `None` if the lag is unknown.
     ///
     /// Use it for another horizon than the one of [`FollowerStatus::predicted`].
     pub fn forecast(&self, horizon: Duration) -> Option<Forecast> {
@@ -211,10 +214,11 @@ impl Follower {
         })
     }
 
-    /// Removes the follower from its monitor, and resolves its alerts. Call it when you retire a follower whose samples
-    /// you push.
+    /// Removes the follower from its monitor, and resolves its alerts. Call it when you retire a
+    /// follower whose samples you push.
     ///
-    /// A polled follower returns if its source lists it, or if it is [expected](crate::Poller::expect_follower).
+    /// A polled follower returns if its source lists it, or if it is
+    /// [expected](crate::Poller::expect_follower).
     pub fn unregister(&self) {
         self.shared.unregister(&self.entry);
     }

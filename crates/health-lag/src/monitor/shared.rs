@@ -1,7 +1,7 @@
 //! The state that the handles of a monitor and of its followers share.
 //!
-//! Locks are taken in this order: the registry, a follower, its leader, the list of alerts. None is held
-//! across an await.
+//! Locks are taken in this order: the registry, a follower, its leader, the list of alerts. None is
+//! held across an await.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -107,7 +107,8 @@ impl Shared {
         }
     }
 
-    /// Requests that the next poll of the matching leaders starts `interval` after the previous one, at the latest.
+    /// Requests that the next poll of the matching leaders starts `interval` after the previous
+    /// one, at the latest.
     pub(crate) fn request_poll(&self, matches: impl Fn(&str) -> bool, interval: Duration) {
         let sources = lock(&self.sources);
         for source in sources.iter().filter(|source| matches(&source.leader)) {
@@ -128,7 +129,8 @@ impl Shared {
         lock(&self.alerts)
     }
 
-    /// Reports what changed. The caller holds the lock of the follower, so that reports are in order.
+    /// Reports what changed. The caller holds the lock of the follower, so that reports are in
+    /// order.
     pub(crate) fn report(
         &self,
         entry: &FollowerEntry,
@@ -202,7 +204,8 @@ impl FollowerEntry {
         }
     }
 
-    /// Ends the alerts of the follower and forgets its state. Returns false if that was done already.
+    /// Ends the alerts of the follower and forgets its state. Returns false if that was done
+    /// already.
     pub(crate) fn close(&self, shared: &Shared, now: Duration) -> bool {
         let mut state = lock(&self.state);
         let Some(RegisteredState { mut tracker, .. }) = state.take() else {

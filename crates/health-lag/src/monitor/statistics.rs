@@ -7,7 +7,8 @@ use serde::Serialize;
 use crate::alert::level::{Condition, FollowerState, Level};
 use crate::convert::{optional_seconds, seconds};
 
-/// A summary of all followers of a monitor, from [`LagMonitor::statistics`](crate::LagMonitor::statistics).
+/// A summary of all followers of a monitor, from
+/// [`LagMonitor::statistics`](crate::LagMonitor::statistics).
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Statistics {
@@ -19,7 +20,8 @@ pub struct Statistics {
     pub warning: u64,
     /// The number of followers at the critical level.
     pub critical: u64,
-    /// The number of followers whose lag is unknown, because they have no data or are ahead of their leader.
+    /// The number of followers whose lag is unknown, because they have no data or are ahead of
+    /// their leader.
     pub unknown: u64,
     /// The number of stalled followers.
     pub stalled: u64,

@@ -16,8 +16,9 @@ use crate::predict::history::History;
 
 /// A snapshot of a follower: its lag, its problems, and where the lag is heading.
 ///
-/// Get one from [`Follower::status`](crate::Follower::status) or [`LagMonitor::statuses`](crate::LagMonitor::statuses).
-/// It serializes all times as seconds, under keys that end in `seconds`.
+/// Get one from [`Follower::status`](crate::Follower::status) or
+/// [`LagMonitor::statuses`](crate::LagMonitor::statuses). It serializes all times as seconds, under
+/// keys that end in `seconds`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
@@ -33,11 +34,12 @@ pub struct FollowerStatus {
     /// The time since the level or a condition last changed.
     #[serde(serialize_with = "seconds", rename = "lasted_seconds")]
     pub lasted: Duration,
-    /// The lag at the last sample; `None` before the first sample, and while the follower is ahead of
-    /// its leader. It is kept while it is [stale](Self::is_stale), like the prediction.
+    /// The lag at the last sample; `None` before the first sample, and while the follower is ahead
+    /// of its leader. It is kept while it is [stale](Self::is_stale), like the prediction.
     pub lag: Option<Lag>,
-    /// The proven upper bound of the lag now, which includes the age of the last sample; `None` if there is no proof.
-    /// [`followers_within`](crate::LagMonitor::followers_within) and the throttle compare it with their limit.
+    /// The proven upper bound of the lag now, which includes the age of the last sample; `None` if
+    /// there is no proof. [`followers_within`](crate::LagMonitor::followers_within) and the
+    /// throttle compare it with their limit.
     #[serde(serialize_with = "optional_seconds", rename = "lag_at_most_seconds")]
     pub lag_at_most: Option<Duration>,
     /// The lag that the regression predicts, 60 s ahead by default; `None` if the lag is not known.
@@ -55,15 +57,17 @@ pub struct FollowerStatus {
     pub backlog_limit: Option<u64>,
     /// The number of positions that the follower has not received yet, if the source reports it.
     pub not_received: Option<u64>,
-    /// The number of positions that the leader writes per second; `None` before the second sample, and if only a lag is
-    /// pushed.
+    /// The number of positions that the leader writes per second; `None` before the second sample,
+    /// and if only a lag is pushed.
     pub leader_per_second: Option<f64>,
-    /// The number of positions that the follower applies per second; `None` in the same cases as `leader_per_second`.
+    /// The number of positions that the follower applies per second; `None` in the same cases as
+    /// `leader_per_second`.
     pub applied_per_second: Option<f64>,
-    /// The growth of the lag in seconds per second. It is negative if the lag shrinks, 0 unless the samples clearly
-    /// show a change, and `None` if the lag is unknown.
+    /// The growth of the lag in seconds per second. It is negative if the lag shrinks, 0 unless the
+    /// samples clearly show a change, and `None` if the lag is unknown.
     pub growth: Option<f64>,
-    /// The time for which the follower has been behind without progress; `None` if it is not behind.
+    /// The time for which the follower has been behind without progress; `None` if it is not
+    /// behind.
     #[serde(serialize_with = "optional_seconds", rename = "no_progress_seconds")]
     pub no_progress: Option<Duration>,
     /// The age of the last sample.
@@ -89,8 +93,8 @@ pub struct FollowerStatus {
     pub critical: Duration,
     /// The time until the lag reaches the critical limit, at the current rate.
     pub breach: Crossing,
-    /// Whether the lag has reached the warning limit, and is predicted to reach the critical limit within
-    /// the [horizon](crate::LagOptions::horizon).
+    /// Whether the lag has reached the warning limit, and is predicted to reach the critical limit
+    /// within the [horizon](crate::LagOptions::horizon).
     pub breach_predicted: bool,
     /// The time until the follower has caught up, at the current rate.
     ///
@@ -179,7 +183,8 @@ impl FollowerStatus {
 
     /// Returns the recent lags as `(age, lag)`, the oldest first. Use it to draw a chart.
     ///
-    /// The points reach back as far as the [retention](crate::LagOptions::retention), and are thinned evenly to at most
+    /// The points reach back as far as the [retention](crate::LagOptions::retention), and are
+    /// thinned evenly to at most
     /// 80. They are not serialized.
     pub fn history(&self) -> impl Iterator<Item = (Duration, Duration)> {
         let points = self.history.iter();
@@ -190,21 +195,24 @@ impl FollowerStatus {
 
     /// Returns whether the lag is proven, rather than a lower bound or out of date.
     ///
-    /// That takes a recent sample with the leader's position, no error since, and a follower that has not stopped. To
-    /// route reads, use [`lag_at_most`](Self::lag_at_most), which also counts the age of that sample.
+    /// That takes a recent sample with the leader's position, no error since, and a follower that
+    /// has not stopped. To route reads, use [`lag_at_most`](Self::lag_at_most), which also counts
+    /// the age of that sample.
     pub fn is_proven(&self) -> bool {
         matches!(self.lag, Some(Lag::Exact(_) | Lag::Estimated(_)))
             && !self.is_stale()
             && !self.stopped
     }
 
-    /// Returns whether the last sample is out of date, because the source has failed since or samples are missing. The
-    /// lag and the prediction are then the last known ones. Use it to mark them in a report.
+    /// Returns whether the last sample is out of date, because the source has failed since or
+    /// samples are missing. The lag and the prediction are then the last known ones. Use it to mark
+    /// them in a report.
     pub fn is_stale(&self) -> bool {
         self.has(Condition::NoData) || self.source_error.is_some()
     }
 
-    /// Returns the lag or its lower bound, for display. The result is `None` whenever [`lag`](Self::lag) is.
+    /// Returns the lag or its lower bound, for display. The result is `None` whenever
+    /// [`lag`](Self::lag) is.
     pub fn lag_duration(&self) -> Option<Duration> {
         self.lag.map(Lag::duration)
     }

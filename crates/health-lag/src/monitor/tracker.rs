@@ -2,15 +2,17 @@
 //!
 //! # From a measured lag to an estimate
 //!
-//! [`Leader::measure`] returns the age of the oldest entry that the follower is not known to have applied. The age is
-//! exact if the leader's history reaches back to that entry, and otherwise a lower bound, which the lag that the server
-//! reports may raise. It is also a lower bound while the follower is copying or its position is unproven. The age can
-//! mislead in two ways:
+//! [`Leader::measure`] returns the age of the oldest entry that the follower is not known to have
+//! applied. The age is exact if the leader's history reaches back to that entry, and otherwise a
+//! lower bound, which the lag that the server reports may raise. It is also a lower bound while the
+//! follower is copying or its position is unproven. The age can mislead in two ways:
 //!
-//! - Some followers report their position only once per [report interval](Sample::report_interval()). Between two
-//!   reports the age grows, although the follower keeps applying. So the lag at the last [`Report`] is used instead,
-//!   until the next report is overdue. A sample without a report interval never has such a *current report*.
-//! - The age is interpolated between two samples of the leader. After missed or slow polls they are far apart.
+//! - Some followers report their position only once per
+//!   [report interval](Sample::report_interval()). Between two reports the age grows, although the
+//!   follower keeps applying. So the lag at the last [`Report`] is used instead, until the next
+//!   report is overdue. A sample without a report interval never has such a *current report*.
+//! - The age is interpolated between two samples of the leader. After missed or slow polls they are
+//!   far apart.
 //!
 //! [`FollowerTracker::estimate`] corrects for both. The first row that applies counts:
 //!
@@ -23,9 +25,10 @@
 //! | `AtLeast(age)` | there is a current report | `AtLeast(lag at the report)` |
 //! | any | | as measured |
 //!
-//! The evidence stays as measured, with one exception. Just after monitoring starts, a follower's position often
-//! precedes the leader's history only because its next report is still to come. [`Evidence::Incomplete`] would degrade
-//! the check, so it becomes [`Evidence::Reported`] while the current report has a lag of zero.
+//! The evidence stays as measured, with one exception. Just after monitoring starts, a follower's
+//! position often precedes the leader's history only because its next report is still to come.
+//! [`Evidence::Incomplete`] would degrade the check, so it becomes [`Evidence::Reported`] while the
+//! current report has a lag of zero.
 //!
 //! The status, the level and the forecast use the estimate. It never lowers the proven upper bound,
 //! [`LastSample::at_most`], which decides where reads are routed.
@@ -83,7 +86,8 @@ pub(crate) struct LastSample {
     pub(crate) not_received: Option<u64>,
     pub(crate) backlog: u64,
     pub(crate) evidence: Evidence,
-    /// Whether the measured evidence is [`Evidence::Incomplete`], even if a first report is still to come.
+    /// Whether the measured evidence is [`Evidence::Incomplete`], even if a first report is still
+    /// to come.
     pub(crate) is_incomplete: bool,
     pub(crate) is_stopped: bool,
     pub(crate) applied: u64,
@@ -92,7 +96,8 @@ pub(crate) struct LastSample {
     pub(crate) visible: Option<u64>,
     /// The proven upper bound of the lag, if the evidence is that of the leader.
     pub(crate) at_most: Option<Duration>,
-    /// The estimated age, at `at`, of the oldest entry after `applied`. Between two reports it exceeds the lag.
+    /// The estimated age, at `at`, of the oldest entry after `applied`. Between two reports it
+    /// exceeds the lag.
     pub(crate) oldest_entry: Duration,
     pub(crate) report_interval: Duration,
     pub(crate) epoch: u64,
@@ -119,7 +124,8 @@ pub(crate) struct FollowerTracker {
     pub(crate) source_error: Option<Arc<str>>,
     /// What the source said about the follower in its last reading.
     pub(crate) remark: Option<Arc<str>>,
-    /// The history of unproven samples. In the shared history they would hide the lag of other followers.
+    /// The history of unproven samples. In the shared history they would hide the lag of other
+    /// followers.
     unproven_history: Option<Box<Leader>>,
     report: Option<Report>,
     previous: Option<PreviousSample>,
@@ -266,7 +272,8 @@ impl FollowerTracker {
         }
     }
 
-    /// Whether the oldest entry that the follower lacks was written during a gap between the last sample and this one.
+    /// Whether the oldest entry that the follower lacks was written during a gap between the last
+    /// sample and this one.
     fn is_from_gap(&self, at: Duration, sample: &Sample) -> bool {
         let Some(last) = self.last else {
             return false;
@@ -279,8 +286,8 @@ impl FollowerTracker {
         is_gap && sample.applied >= leader_before_gap
     }
 
-    /// Whether the proven upper bound exceeds the measured lag by more than the accuracy of [`Lag::Exact`]: one and a
-    /// half intervals, or a quarter of the lag if that is more.
+    /// Whether the proven upper bound exceeds the measured lag by more than the accuracy
+    /// of [`Lag::Exact`]: one and a half intervals, or a quarter of the lag if that is more.
     fn has_loose_bound(&self, started: Started, at: Duration, measured: &MeasuredLag) -> bool {
         let Some(bound) = measured.at_most else {
             return false;
@@ -289,7 +296,8 @@ impl FollowerTracker {
         let interval = self.interval().unwrap_or(self.since_last_sample(at));
         let mut accuracy = interval.saturating_add(interval / 2).max(age / 4);
         if matches!(started, Started::After(_)) {
-            // Pushed positions may be as old as the previous push, which raises every bound by one interval.
+            // Pushed positions may be as old as the previous push, which raises every bound by one
+            // interval.
             accuracy = accuracy.saturating_add(interval);
         }
         bound.saturating_sub(age) > accuracy
@@ -352,7 +360,8 @@ impl FollowerTracker {
     }
 
     fn observe_trend(&mut self, observation: &Observation, policy: &LagPolicy) {
-        // The server's report is too coarse for a trend, and differs from the exact lag that follows it.
+        // The server's report is too coarse for a trend, and differs from the exact lag that
+        // follows it.
         if matches!(
             observation.evidence,
             Evidence::Incomplete | Evidence::Reported
@@ -396,7 +405,8 @@ impl FollowerTracker {
     fn first_interval(&self) -> Option<Duration> {
         // A follower without any sample is reported soon, however rarely it is polled.
         let configured = self.last.map_or(Duration::ZERO, |_| self.poll.interval);
-        // After an error the sample is known to be missing. Otherwise a slow poll may outlast a short interval.
+        // After an error the sample is known to be missing. Otherwise a slow poll may outlast a
+        // short interval.
         (self.source_error.is_some() || configured > UNKNOWN_INTERVAL).then_some(configured)
     }
 
@@ -407,8 +417,8 @@ impl FollowerTracker {
         let states = AlertKind::ALL.iter().zip(&mut self.alerts);
         for ((&kind, state), report) in states.zip(&mut alerts) {
             let mut condition = condition(kind, &self.state, self.breach.is_predicted());
-            // A follower that returns stopped has not recovered. Its alert lasts until it replicates, or until the
-            // stop raises an alert.
+            // A follower that returns stopped has not recovered. Its alert lasts until it
+            // replicates, or until the stop raises an alert.
             let is_inherited = self.state.stop == StopState::Inherited;
             if kind == AlertKind::NoData && state.is_critical() && is_inherited {
                 condition = Some(Level::Critical);
@@ -438,8 +448,8 @@ impl FollowerTracker {
         }
     }
 
-    /// The lag at the last sample. That of a follower ahead of its leader is not known: it has applied
-    /// entries that the leader never wrote.
+    /// The lag at the last sample. That of a follower ahead of its leader is not known: it has
+    /// applied entries that the leader never wrote.
     pub(crate) fn lag(&self) -> Option<Lag> {
         let conditions = self.state.state().conditions;
         let is_ahead = conditions.contains(Condition::FollowerAhead);
@@ -529,7 +539,8 @@ mod tests {
             .collect()
     }
 
-    /// The leader writes 100 positions per second. In second 5 the follower reports those of second 2.
+    /// The leader writes 100 positions per second. In second 5 the follower reports those of
+    /// second 2.
     fn one_report(second: u64) -> Sample {
         Sample::new(100 * second, if second < 5 { 0 } else { 200 })
     }

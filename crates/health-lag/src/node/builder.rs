@@ -16,8 +16,8 @@ use crate::options::LagOptions;
 const NAME: &str = "lag";
 
 impl LagMonitor {
-    /// Creates a monitor with the default options, and attaches it to the node. You can call it before or after
-    /// [`Health::start`].
+    /// Creates a monitor with the default options, and attaches it to the node. You can call it
+    /// before or after [`Health::start`].
     ///
     /// # Errors
     ///
@@ -26,7 +26,8 @@ impl LagMonitor {
         Self::with_options(health, LagOptions::default())
     }
 
-    /// Creates a monitor with custom limits or other [options](LagOptions), and attaches it to the node.
+    /// Creates a monitor with custom limits or other [options](LagOptions), and attaches it to the
+    /// node.
     ///
     /// # Errors
     ///
@@ -37,25 +38,29 @@ impl LagMonitor {
 
     /// Creates a monitor, and lets `configure` set the options of its [check](crate#the-check).
     ///
-    /// Use it to make the check `critical`, so that lag takes the node out of service. To opt out of the check, make it
-    /// `informational` or `disabled`; the monitor still logs its alerts.
+    /// Use it to make the check `critical`, so that lag takes the node out of service. To opt out
+    /// of the check, make it `informational` or `disabled`; the monitor still logs its alerts.
     ///
     /// A critical check does not pass for the first time while the evidence of a follower is
-    /// [incomplete](crate::Evidence::Incomplete), because that follower may be hours behind. So a steady lag of 15 s
-    /// delays readiness by 15 s, unless the server reports the lag. A follower that is delayed on purpose does not
-    /// delay the start if [`for_follower`](LagOptions::for_follower) gives it a higher warning limit than the
+    /// [incomplete](crate::Evidence::Incomplete), because that follower may be hours behind. So a
+    /// steady lag of 15 s delays readiness by 15 s, unless the server reports the lag. A follower
+    /// that is delayed on purpose does not delay the start if
+    /// [`for_follower`](LagOptions::for_follower) gives it a higher warning limit than the
     /// monitor's.
     ///
-    /// This wait fails readiness. It does not fail liveness, and starts no critical policy, recovery action or incident.
-    /// With `startup`, the startup probe waits too, so give it enough time. A lag that is proven critical, or the fault
-    /// of another follower or of a source, counts as a failure during the wait too. Like a first result, the result
-    /// that ends the wait applies at once, whatever the thresholds are.
+    /// This wait fails readiness. It does not fail liveness, and starts no critical policy,
+    /// recovery action or incident. With `startup`, the startup probe waits too, so give it enough
+    /// time. A lag that is proven critical, or the fault of another follower or of a source, counts
+    /// as a failure during the wait too. Like a first result, the result that ends the wait applies
+    /// at once, whatever the thresholds are.
     ///
-    /// Add your sources and followers before the node starts, because the check is healthy while it has none.
+    /// Add your sources and followers before the node starts, because the check is healthy while it
+    /// has none.
     ///
     /// # Errors
     ///
-    /// Fails in the same cases as [`with_options`](Self::with_options), and if the node refuses the check.
+    /// Fails in the same cases as [`with_options`](Self::with_options), and if the node refuses the
+    /// check.
     ///
     /// # Examples
     ///

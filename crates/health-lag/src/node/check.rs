@@ -18,7 +18,8 @@ use crate::monitor::LagMonitor;
 use crate::monitor::status::FollowerStatus;
 use crate::node::logging::unmonitored;
 
-/// How long a run waits for the first poll of new sources, so that a normal start reports no failure.
+/// How long a run waits for the first poll of new sources, so that a normal start reports no
+/// failure.
 const FIRST_POLL_WAIT: Duration = Duration::from_secs(2);
 
 /// Creates the check, with the options that `configure` sets.
@@ -88,7 +89,8 @@ pub(crate) fn failing_sources(monitor: &LagMonitor, now: Duration) -> Vec<Failin
     failing.collect()
 }
 
-/// What is wrong with a source. Like its followers, it is unhealthy only after its tolerance without data.
+/// What is wrong with a source. Like its followers, it is unhealthy only after its tolerance
+/// without data.
 fn source_problem(state: &PollState, now: Duration) -> Option<(Status, String)> {
     let has_data = state
         .succeeded_at

@@ -64,7 +64,8 @@ impl AlertLogger {
         match (alert.event, alert.level) {
             (AlertEvent::Firing, Level::Critical) => tracing::error!(alert = kind, "{message}"),
             (AlertEvent::Firing, _) => tracing::warn!(alert = kind, "{message}"),
-            // The alert for the lag says how a prediction has ended: the lag is critical, or has recovered.
+            // The alert for the lag says how a prediction has ended: the lag is critical, or has
+            // recovered.
             _ if alert.kind == AlertKind::PredictedBreach => tracing::debug!("{message}"),
             _ => tracing::info!(resolved = kind, "{message}"),
         }

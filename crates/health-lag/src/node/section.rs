@@ -61,7 +61,8 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
         let future = forecasts.iter().map(|forecast| point(forecast, age));
         series.forecast = future.collect();
         if stays_caught_up(status) {
-            // The interval would still widen beyond the limits, and make a healthy follower look alarming.
+            // The interval would still widen beyond the limits, and make a healthy follower look
+            // alarming.
             for [_, lower, expected, upper] in &mut series.forecast {
                 *lower = *expected;
                 *upper = *expected;
@@ -91,7 +92,8 @@ fn stays_caught_up(status: &FollowerStatus) -> bool {
     }
 }
 
-/// Explains the status without the values that have a column. A lag stays if its number alone would mislead.
+/// Explains the status without the values that have a column. A lag stays if its number alone would
+/// mislead.
 fn message(status: &FollowerStatus) -> String {
     let mut rest = status.clone();
     rest.predicted = None;

@@ -1,7 +1,7 @@
 //! Predicts a breach of the critical limit, and learns from false alarms.
 //!
-//! The lag of a follower that applies in batches keeps rising and falling. Such a rise alone does not
-//! predict a breach.
+//! The lag of a follower that applies in batches keeps rising and falling. Such a rise alone does
+//! not predict a breach.
 
 use std::time::Duration;
 

@@ -89,7 +89,8 @@ struct StopDetector {
 }
 
 impl StopDetector {
-    /// Adds a sample. `still_since` is the time of the previous one if nothing was applied since then.
+    /// Adds a sample. `still_since` is the time of the previous one if nothing was applied since
+    /// then.
     fn observe(&mut self, still_since: Option<f64>, time: f64, lag: f64, shortest: f64) {
         if let Some(previous) = still_since {
             let since = *self.since.get_or_insert(previous);
@@ -233,8 +234,8 @@ impl Trend {
         }
     }
 
-    /// Limits a `lag` that is predicted `ahead` seconds from now. A lag is never negative, and grows by one second per
-    /// second at most.
+    /// Limits a `lag` that is predicted `ahead` seconds from now. A lag is never negative, and
+    /// grows by one second per second at most.
     fn clamp_lag(&self, lag: f64, ahead: f64) -> Duration {
         duration(lag.clamp(0.0, self.lag + ahead))
     }
@@ -406,7 +407,8 @@ mod tests {
         }
     }
 
-    /// Each letter is a quarter of a second, in which the follower applies something (`.`) or stands still (`s`).
+    /// Each letter is a quarter of a second, in which the follower applies something (`.`) or
+    /// stands still (`s`).
     #[test]
     fn a_pause_is_a_stop_after_a_second_and_three_usual_pauses() {
         let still = |quarters| "s".repeat(quarters);
@@ -492,7 +494,8 @@ mod tests {
         }
     }
 
-    /// Eleven samples from a lag of 50 s on. The standard error of their slope is 1.05 / √110.25 = 0.1.
+    /// Eleven samples from a lag of 50 s on. The standard error of their slope is 1.05 / √110.25 =
+    /// 0.1.
     fn line_of(rate: f64) -> Trend {
         trend_of(
             1.0,

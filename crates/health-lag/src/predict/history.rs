@@ -8,7 +8,8 @@ use crate::convert::duration;
 /// The maximum number of points, including the last sample. Each takes 8 bytes.
 const CAPACITY: u8 = 80;
 
-/// Cheap to clone: a status shares the points, and they are copied only if it outlives the next point.
+/// Cheap to clone: a status shares the points, and they are copied only if it outlives the next
+/// point.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct History {
     /// The samples before the last one: seconds since `origin`, and the lag in seconds.

@@ -11,7 +11,8 @@
 
 /// Beyond this total weight, older samples fade exponentially.
 const MAX_WEIGHT: f64 = 60.0;
-/// Added to the sum of squared times, so that the first samples of a line do not give a steep slope.
+/// Added to the sum of squared times, so that the first samples of a line do not give a steep
+/// slope.
 const RIDGE: f64 = 0.25;
 
 /// A least-squares line through weighted samples, kept as running sums. Times are in seconds.

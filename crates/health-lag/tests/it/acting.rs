@@ -447,7 +447,8 @@ async fn a_follower_that_leaves_while_the_number_is_met_is_a_log_line() {
     let _capture = log.capture();
     let (health, monitor, source, _) = polled().await;
     let (mut throttle, old) = (monitor.throttle(LIMIT), monitor.follower("b").unwrap());
-    // Then a dead connection that is still listed ends. Two connections with one name are two followers.
+    // Then a dead connection that is still listed ends. Two connections with one name are two
+    // followers.
     for followers in [
         &["a", "b", "c"][..],
         &["a", "c"],

@@ -24,8 +24,8 @@ fn recoveries(monitor: &LagMonitor) -> Vec<AlertKind> {
     recoveries.map(|alert| alert.kind).collect()
 }
 
-/// Pushes a sample in each of 120 seconds. Asserts that nothing recovers, and that the follower is critical and stalled
-/// from second 39 on.
+/// Pushes a sample in each of 120 seconds. Asserts that nothing recovers, and that the follower is
+/// critical and stalled from second 39 on.
 fn assert_stays_stuck(monitor: &LagMonitor, follower: &Follower, sample: impl Fn(u64) -> Sample) {
     for second in 0..120 {
         follower.push_at(secs(second), sample(second)).unwrap();

@@ -1,4 +1,5 @@
-//! A critical check does not pass for the first time while a follower may be arbitrarily far behind.
+//! A critical check does not pass for the first time while a follower may be arbitrarily far
+//! behind.
 
 use health_core::{Aggregation, CheckExt, CheckStatus, Group, Health, Probe};
 use health_lag::{

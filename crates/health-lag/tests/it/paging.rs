@@ -16,7 +16,8 @@ use crate::{alert_log, secs};
 struct Source {
     expected: Expected,
     begin: Instant,
-    /// `down`, or a word for each connection: its name, and `-` if it is stopped or `!` if it applies nothing.
+    /// `down`, or a word for each connection: its name, and `-` if it is stopped or `!` if it
+    /// applies nothing.
     listed: Arc<Mutex<&'static str>>,
 }
 

@@ -7,7 +7,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::{secs, started, unstarted_with};
 
-/// The leader writes 1,000 positions per second, and the follower applies 700: the lag grows by 0.3 s per second.
+/// The leader writes 1,000 positions per second, and the follower applies 700: the lag grows by
+/// 0.3 s per second.
 fn push_growing(follower: &Follower, start: Instant) -> f64 {
     let leader = u64::try_from(start.elapsed().as_millis()).unwrap();
     follower.push(Sample::new(leader, leader * 7 / 10)).unwrap();

@@ -1,4 +1,5 @@
-//! Compares `followers_within` and the status with the true lag, for polled and pushed samples in paused time.
+//! Compares `followers_within` and the status with the true lag, for polled and pushed samples in
+//! paused time.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -65,8 +66,8 @@ impl Database {
     }
 }
 
-/// The delays of a poll: before it reads the replicas, before it reads the leader, and before it responds.
-/// `None` if it fails.
+/// The delays of a poll: before it reads the replicas, before it reads the leader, and before it
+/// responds. `None` if it fails.
 type Delays = Option<[u64; 3]>;
 
 struct Source<F>(Arc<Database>, Mutex<F>);

@@ -1,4 +1,5 @@
-//! A switchover in which the first sample of the new epoch is that of a new follower, the former leader.
+//! A switchover in which the first sample of the new epoch is that of a new follower, the former
+//! leader.
 
 use health_lag::{
     Expected, FollowerReading, LagMonitor, LagSource, Level, Readings, Sample, SourceError,

@@ -1,4 +1,5 @@
-//! Simulates writers and a slow replica in paused time, with the default options of poller and throttle.
+//! Simulates writers and a slow replica in paused time, with the default options of poller and
+//! throttle.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -15,7 +16,8 @@ const LIMIT: Duration = Duration::from_secs(2);
 const STEP: u64 = 10;
 const END: u64 = 60_000;
 
-/// Times are in milliseconds. The replica applies 10 positions in each, and 5 during the middle third of the run.
+/// Times are in milliseconds. The replica applies 10 positions in each, and 5 during the middle
+/// third of the run.
 #[derive(Clone, Copy)]
 struct Scenario {
     /// Independent throttles, as in separate processes, and the writers of each.
@@ -97,7 +99,8 @@ impl LagSource for Source {
     }
 }
 
-/// Returns the peak of the true lag ÷ the limit, and the percentage of the replica's capacity that was used.
+/// Returns the peak of the true lag ÷ the limit, and the percentage of the replica's capacity that
+/// was used.
 async fn simulate(scenario: Scenario) -> (f64, u64) {
     let (_health, monitor) = started();
     let database = Arc::new(Mutex::new(Database::default()));

@@ -1,4 +1,5 @@
-//! Reads the parameters of a URL that `mysql_async` does not know: those of TLS, and those of other clients.
+//! Reads the parameters of a URL that `mysql_async` does not know: those of TLS, and those of other
+//! clients.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,8 @@ use url::Url;
 
 use crate::NAME;
 
-/// Parameters that hosting providers and other clients use. None of them adds security or selects a server.
+/// Parameters that hosting providers and other clients use. None of them adds security or selects a
+/// server.
 const IGNORED: [&str; 10] = [
     "charset",
     "collation",
@@ -26,8 +28,9 @@ const IGNORED: [&str; 10] = [
     "timezone",
 ];
 
-/// `mysql_async` skips the host name by searching the text of rustls's error for `NotValidForName`, which rustls no
-/// longer writes. But the text quotes the expected name. rustls verifies the authority before the name.
+/// `mysql_async` skips the host name by searching the text of rustls's error for `NotValidForName`,
+/// which rustls no longer writes. But the text quotes the expected name. rustls verifies the
+/// authority before the name.
 const ANY_HOST_NAME: &str = "NotValidForName.invalid";
 
 /// The `ssl-mode` of the `mysql` client.
@@ -49,7 +52,8 @@ struct TlsSettings {
     key: Option<PathBuf>,
 }
 
-/// Parses a URL, and validates the files that it names. Errors quote no value, because any may be a password.
+/// Parses a URL, and validates the files that it names. Errors quote no value, because any may be a
+/// password.
 pub(super) fn parse(url: &str) -> Result<(Opts, Mode), InvalidSettings> {
     let mut url = Url::parse(url).map_err(|_| malformed())?;
     let tls = take_parameters(&mut url)?;
@@ -79,7 +83,8 @@ pub(super) fn parse(url: &str) -> Result<(Opts, Mode), InvalidSettings> {
 fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidSettings> {
     let parameters: Vec<_> = url.query_pairs().into_owned().collect();
     let mut for_client = url.query_pairs_mut();
-    // Otherwise the client moves to a local socket with the path that the server reports, which has no TLS.
+    // Otherwise the client moves to a local socket with the path that the server reports, which has
+    // no TLS.
     for_client.clear().append_pair("prefer_socket", "false");
 
     let mut tls = TlsSettings::default();
@@ -156,7 +161,8 @@ impl TlsSettings {
             if mode < Mode::VerifyCa {
                 return Ok(opts.with_danger_accept_invalid_certs(true));
             }
-            // Anyone can get a certificate from a public authority, so only the host name proves something.
+            // Anyone can get a certificate from a public authority, so only the host name proves
+            // something.
             return Ok(with_system_roots(opts));
         };
 

@@ -13,10 +13,11 @@ use super::{ConnectionSource, Executor, Keep, NO_TABLE, Response, ResultSet, Tex
 pub type Row = Vec<(String, Option<String>)>;
 
 impl ConnectionSource {
-    /// Creates a source that queries through any client that can return a [`Row`]. Use it for a client that has no
-    /// feature here.
+    /// Creates a source that queries through any client that can return a [`Row`]. Use it for a
+    /// client that has no feature here.
     ///
-    /// The client keeps control of its connections: the source changes no settings on them, and never closes them.
+    /// The client keeps control of its connections: the source changes no settings on them, and
+    /// never closes them.
     ///
     /// # Examples
     ///
@@ -47,8 +48,8 @@ impl ConnectionSource {
         Self(Box::new(CustomClient::new(client)))
     }
 
-    /// Creates a source that queries through an async closure, which saves implementing [`Query`]. The closure receives
-    /// a clone of `pool` and the statement.
+    /// Creates a source that queries through an async closure, which saves implementing [`Query`].
+    /// The closure receives a clone of `pool` and the statement.
     pub fn from_fn<P, F, Fut>(pool: P, query: F) -> Self
     where
         P: Clone + Send + Sync + 'static,
@@ -58,8 +59,9 @@ impl ConnectionSource {
         Self(Box::new(CustomClient::from_fn(pool, query)))
     }
 
-    /// Creates a source that queries through a blocking closure. Use it for a synchronous client. Each call runs on a
-    /// dedicated thread, so a call that hangs delays neither the runtime nor the exit of the process.
+    /// Creates a source that queries through a blocking closure. Use it for a synchronous client.
+    /// Each call runs on a dedicated thread, so a call that hangs delays neither the runtime nor
+    /// the exit of the process.
     pub fn from_blocking_fn<P, F>(pool: P, query: F) -> Self
     where
         P: Send + Sync + 'static,
@@ -85,7 +87,8 @@ impl Executor for CustomClient<Row> {
     }
 }
 
-/// Recognizes a missing table, which the heartbeat then creates. Clients share only the server's message.
+/// Recognizes a missing table, which the heartbeat then creates. Clients share only the server's
+/// message.
 fn classify(error: &(dyn Error + 'static)) -> ErrorKind {
     let message = error_chain(error);
     if message.contains("42S02") || message.contains("' doesn't exist") {

@@ -31,8 +31,8 @@ impl From<Pool> for ConnectionSource {
     }
 }
 
-/// Creates a source with a dedicated connection. TLS needs our `ring` or `aws-lc-rs` feature, or one of `mysql_async`'s
-/// TLS features.
+/// Creates a source with a dedicated connection. TLS needs our `ring` or `aws-lc-rs` feature, or
+/// one of `mysql_async`'s TLS features.
 impl From<Opts> for ConnectionSource {
     fn from(opts: Opts) -> Self {
         Self(Box::new(OwnConnection::new(opts, false)))
@@ -40,8 +40,9 @@ impl From<Opts> for ConnectionSource {
 }
 
 impl ConnectionSource {
-    /// Creates a source with a dedicated connection to `mysql://user:password@host:port/database?…`. Use it if the
-    /// service has no supported pool, or if load on the pool must not matter. TLS works as in the `mysql` client:
+    /// Creates a source with a dedicated connection to
+    /// `mysql://user:password@host:port/database?…`. Use it if the service has no supported pool,
+    /// or if load on the pool must not matter. TLS works as in the `mysql` client:
     ///
     /// | `ssl-mode` | TLS | verifies |
     /// |---|---|---|
@@ -51,25 +52,27 @@ impl ConnectionSource {
     /// | `VERIFY_CA`, the default with `ssl-ca` | always | the authority |
     /// | `VERIFY_IDENTITY` | always | the authority and the host name |
     ///
-    /// `ssl-ca` is a PEM file. Without it, both `VERIFY` modes use the system's roots, and verify the host name.
-    /// `ssl-cert` and `ssl-key` are the PEM files of a client certificate. The files are read for each new connection.
-    /// A Unix socket uses no TLS. The URL may also have `mysql_async`'s parameters, such as `require_ssl`, and
-    /// those of other clients that hosting providers use, such as `sslaccept=strict` or `tls=true`.
+    /// `ssl-ca` is a PEM file. Without it, both `VERIFY` modes use the system's roots, and verify
+    /// the host name. `ssl-cert` and `ssl-key` are the PEM files of a client certificate. The files
+    /// are read for each new connection. A Unix socket uses no TLS. The URL may also have
+    /// `mysql_async`'s parameters, such as `require_ssl`, and those of other clients that hosting
+    /// providers use, such as `sslaccept=strict` or `tls=true`.
     ///
-    /// `mysql_async` cannot use a server certificate of X.509 version 1. Every mode but `DISABLED` needs the
-    /// `ring` or `aws-lc-rs` feature. `mysql_async` takes no crypto provider, so the first connection installs that of
-    /// the feature if the process has none.
+    /// `mysql_async` cannot use a server certificate of X.509 version 1. Every mode but `DISABLED`
+    /// needs the `ring` or `aws-lc-rs` feature. `mysql_async` takes no crypto provider, so the
+    /// first connection installs that of the feature if the process has none.
     ///
-    /// The first query opens the connection. It is replaced when it has ended, and once a minute, so that a changed
-    /// password or an expired certificate is noticed. A server at its limit keeps the old one.
-    /// Host names are resolved on a dedicated thread, so that a name
-    /// server that hangs blocks neither the runtime nor its shutdown. The addresses of a name are
-    /// tried in order; a silent one delays the next by 250 ms.
+    /// The first query opens the connection. It is replaced when it has ended, and once a minute,
+    /// so that a changed password or an expired certificate is noticed. A server at its limit keeps
+    /// the old one. Host names are resolved on a dedicated thread, so that a name server that hangs
+    /// blocks neither the runtime nor its shutdown. The addresses of a name are tried in order; a
+    /// silent one delays the next by 250 ms.
     ///
     /// # Errors
     ///
-    /// Fails if the URL is malformed, if a file that it names cannot be used, or if it has an unknown parameter.
-    /// Also fails if the mode needs a missing feature. An unreachable server is not an error here.
+    /// Fails if the URL is malformed, if a file that it names cannot be used, or if it has an
+    /// unknown parameter. Also fails if the mode needs a missing feature. An unreachable server is
+    /// not an error here.
     pub fn connect(url: &str) -> Result<Self, InvalidSettings> {
         let (opts, mode) = address::parse(url)?;
         Ok(Self(Box::new(OwnConnection::new(
@@ -81,7 +84,8 @@ impl ConnectionSource {
 
 struct SharedPool {
     pool: Pool,
-    /// A pool does not expose its options, so they are copied from the first connection that it lends.
+    /// A pool does not expose its options, so they are copied from the first connection that it
+    /// lends.
     opts: OnceLock<Opts>,
 }
 
@@ -109,8 +113,8 @@ impl Executor for Arc<SharedPool> {
 impl server::Pool for SharedPool {
     fn has_connections(&self) -> bool {
         let metrics = self.pool.metrics();
-        // Between two users a connection is not in use, but being reset. The total includes those, and also the
-        // connections that are being opened. Only a login can tell the two apart.
+        // Between two users a connection is not in use, but being reset. The total includes those,
+        // and also the connections that are being opened. Only a login can tell the two apart.
         let count = match self.opts.get() {
             Some(_) => &metrics.connection_count,
             None => &metrics.connections_in_use,
@@ -133,7 +137,8 @@ impl server::Pool for SharedPool {
     }
 }
 
-/// Sends `sql` on a connection of a pool. Closes it if there is no response by `deadline`, or if `keep` rejects the response.
+/// Sends `sql` on a connection of a pool. Closes it if there is no response by `deadline`, or if
+/// `keep` rejects the response.
 async fn query_on(connection: Conn, sql: &str, deadline: Instant, keep: Keep) -> Response {
     let query = with_connection(
         connection,
@@ -144,12 +149,14 @@ async fn query_on(connection: Conn, sql: &str, deadline: Instant, keep: Keep) ->
     within(deadline, Stage::Query, query).await?
 }
 
-/// The first poll sends `COM_QUIT`, and marks the connection as closed, so that its pool discards it.
+/// The first poll sends `COM_QUIT`, and marks the connection as closed, so that its pool discards
+/// it.
 fn close(connection: Conn) {
     connection.disconnect().now_or_never();
 }
 
-/// A connection that logs out when it is dropped. A bare `Conn` does not, and the server logs "Aborted connection".
+/// A connection that logs out when it is dropped. A bare `Conn` does not, and the server logs
+/// "Aborted connection".
 type Session = ScopeGuard<Conn, fn(Conn)>;
 
 fn session(connection: Conn) -> Session {
@@ -257,8 +264,8 @@ impl OwnConnection {
         })
     }
 
-    /// The options with the addresses of the host. The client would look them up in tokio's blocking
-    /// pool. TLS still verifies the name of the host.
+    /// The options with the addresses of the host. The client would look them up in tokio's
+    /// blocking pool. TLS still verifies the name of the host.
     async fn resolved(&self) -> io::Result<Opts> {
         if self.opts.socket().is_some() || self.opts.resolved_ips().is_some() {
             return Ok(self.opts.clone());

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 const MAX_TRANSACTION: u64 = i64::MAX as u64 - 1;
 const MAX_TAG_LEN: usize = 32;
 
-/// The ranges of transactions by the UUID of their server and, since MySQL 8.3, their tag. The ranges are
-/// inclusive, sorted, and do not touch.
+/// The ranges of transactions by the UUID of their server and, since MySQL 8.3, their tag. The
+/// ranges are inclusive, sorted, and do not touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct GtidSet(BTreeMap<(u128, String), Vec<(u64, u64)>>);
 
@@ -47,7 +47,8 @@ impl GtidSet {
         Some(Self(ranges))
     }
 
-    /// The transactions up to a sequence number in each of MariaDB's domains, which replace the UUIDs.
+    /// The transactions up to a sequence number in each of MariaDB's domains, which replace the
+    /// UUIDs.
     pub(super) fn of_domains(domains: impl Iterator<Item = (u32, u64)>) -> Self {
         let mut all = Self::default();
         for (domain, last) in domains.filter(|(_, last)| *last > 0) {

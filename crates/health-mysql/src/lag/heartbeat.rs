@@ -18,25 +18,27 @@ use super::reading::reading;
 use super::topology::Server;
 use crate::connection::ConnectionSource;
 
-/// A lag source that measures one replica with a heartbeat: a timestamp that is written to a table on the primary, and
-/// replicated with everything else.
+/// A lag source that measures one replica with a heartbeat: a timestamp that is written to a table
+/// on the primary, and replicated with everything else.
 ///
 /// Use it if the servers have no comparable GTIDs.
 ///
-/// Positions are the microseconds of that time. The clock of the primary need not be right, as only its
-/// progress matters.
+/// Positions are the microseconds of that time. The clock of the primary need not be right, as only
+/// its progress matters.
 ///
-/// The table is that of `pt-heartbeat` (run it with `--utc`): the time in `ts`, as text or as `DATETIME(6)`, in the row
-/// with the primary's id in `server_id`. With [`enable_writes`](Self::enable_writes) this source writes the time itself
-/// in each poll. A heartbeat that stays unchanged for 10 s is an error. A heartbeat from before the first poll can show
-/// a lag, but does not prove its absence. For routing reads and throttling, the age of the replica's heartbeat counts
-/// as lag. That is at least the time between two polls.
+/// The table is that of `pt-heartbeat` (run it with `--utc`): the time in `ts`, as text or as
+/// `DATETIME(6)`, in the row with the primary's id in `server_id`. With
+/// [`enable_writes`](Self::enable_writes) this source writes the time itself in each poll. A
+/// heartbeat that stays unchanged for 10 s is an error. A heartbeat from before the first poll can
+/// show a lag, but does not prove its absence. For routing reads and throttling, the age of the
+/// replica's heartbeat counts as lag. That is at least the time between two polls.
 ///
 /// In a cascade, the primary is the server at the top. Without access to the primary, use
 /// [`MysqlReplica::heartbeat`](super::MysqlReplica::heartbeat).
 ///
 /// On both servers the user needs `SELECT` on the table, and `REPLICATION CLIENT` (on MariaDB
-/// `SLAVE MONITOR`). A server waits at most 1 s for a lock on the table; no setting outlasts the query.
+/// `SLAVE MONITOR`). A server waits at most 1 s for a lock on the table; no setting outlasts the
+/// query.
 ///
 /// # Examples
 ///
@@ -75,8 +77,8 @@ struct Seen {
 }
 
 impl MysqlHeartbeat {
-    /// Creates a source that compares the heartbeats in `table` on both servers. `name` is the follower's name in
-    /// messages and metrics.
+    /// Creates a source that compares the heartbeats in `table` on both servers. `name` is the
+    /// follower's name in messages and metrics.
     ///
     /// # Errors
     ///
@@ -100,27 +102,28 @@ impl MysqlHeartbeat {
         })
     }
 
-    /// Makes each poll write the heartbeat, and create the table if it is missing. Use it unless `pt-heartbeat` runs.
-    /// The lag is then as precise as the polls are frequent. The user needs `CREATE`, `INSERT` and `UPDATE` on the
-    /// primary.
+    /// Makes each poll write the heartbeat, and create the table if it is missing. Use it unless
+    /// `pt-heartbeat` runs. The lag is then as precise as the polls are frequent. The user needs
+    /// `CREATE`, `INSERT` and `UPDATE` on the primary.
     ///
-    /// Nothing is written to a primary that is read-only, as it may have failed over. So configure all
-    /// servers to start with `read_only`. Otherwise an old primary that comes back gets a write that its
-    /// successor lacks.
+    /// Nothing is written to a primary that is read-only, as it may have failed over. So configure
+    /// all servers to start with `read_only`. Otherwise an old primary that comes back gets a write
+    /// that its successor lacks.
     pub fn enable_writes(mut self) -> Self {
         self.writes = true;
         self
     }
 
-    /// Sets how long the heartbeat may stay unchanged on the primary before polls fail. The default is 10 s. It must be
-    /// longer than the interval at which the heartbeat is written.
+    /// Sets how long the heartbeat may stay unchanged on the primary before polls fail. The default
+    /// is 10 s. It must be longer than the interval at which the heartbeat is written.
     pub fn max_silence(mut self, limit: Duration) -> Self {
         self.silence = limit;
         self
     }
 
     /// Declares that the service writes to the primary although it follows a third server, as in a
-    /// pair of primaries. Otherwise such a server is an error, as it may be the middle of a cascade.
+    /// pair of primaries. Otherwise such a server is an error, as it may be the middle of a
+    /// cascade.
     pub fn multi_primary(mut self) -> Self {
         self.is_multi_primary = true;
         self
@@ -196,8 +199,9 @@ impl LagSource for MysqlHeartbeat {
         Expected::Named(self.name.clone())
     }
 
-    /// Reads the replica, then the primary, and writes last. So the replica has the time between two polls
-    /// to apply a heartbeat, and the position of the leader is that of the moment of the write.
+    /// Reads the replica, then the primary, and writes last. So the replica has the time between
+    /// two polls to apply a heartbeat, and the position of the leader is that of the moment of the
+    /// write.
     async fn poll(&self) -> Result<Readings, SourceError> {
         // A poll that fails or is cancelled leaves a gap in the heartbeats.
         let previous = lock(&self.seen).take();
@@ -231,8 +235,8 @@ impl LagSource for MysqlHeartbeat {
             .channels
             .iter()
             .min_by_key(|channel| (channel.primary_id != primary.id, channel.runs()));
-        // After a restart of the service, the distance between two heartbeats may be its downtime. So
-        // the replica gets one interval to apply, and the server's own value takes precedence.
+        // After a restart of the service, the distance between two heartbeats may be its downtime.
+        // So the replica gets one interval to apply, and the server's own value takes precedence.
         let server_reports_lag = channel.is_some_and(|channel| channel.seconds_behind > Some(0));
         let reports_distance = !self.writes || (previous.is_some() && !server_reports_lag);
 

@@ -5,14 +5,16 @@ use std::time::Instant;
 
 const MAX_READS: usize = 1_024;
 
-/// The primary still had `heartbeat` at this time, so every later heartbeat was committed afterwards.
+/// The primary still had `heartbeat` at this time, so every later heartbeat was committed
+/// afterwards.
 #[derive(Clone, Copy, Debug)]
 struct Read {
     heartbeat: u64,
     started: Instant,
 }
 
-/// The reads of the primary's heartbeat, oldest first. Omitting a read can only make a heartbeat seem older.
+/// The reads of the primary's heartbeat, oldest first. Omitting a read can only make a heartbeat
+/// seem older.
 #[derive(Debug, Default)]
 pub(super) struct HeartbeatAge {
     primary_id: u64,
@@ -32,7 +34,8 @@ impl HeartbeatAge {
         self.reads.push_back(Read { heartbeat, started });
     }
 
-    /// A replica with the `applied` heartbeat has all writes from before this time. Discards older reads.
+    /// A replica with the `applied` heartbeat has all writes from before this time. Discards older
+    /// reads.
     pub(super) fn complete_until(&mut self, applied: u64) -> Option<Instant> {
         let earlier = self.reads.partition_point(|read| read.heartbeat < applied);
         self.reads.drain(..earlier.checked_sub(1)?);

@@ -62,8 +62,8 @@ impl HeartbeatTable {
             .ok_or_else(|| SourceError::new(NOT_REPLICATED))
     }
 
-    /// Writes the next heartbeat, and returns it. It is always later than the last one, even if the clock
-    /// went back.
+    /// Writes the next heartbeat, and returns it. It is always later than the last one, even if the
+    /// clock went back.
     pub(super) async fn write_next(
         &self,
         primary: &ConnectionSource,
@@ -90,8 +90,8 @@ impl HeartbeatTable {
         if !has_only_timestamp_characters(&text) {
             return Err(unexpected_answer());
         }
-        // A literal is replicated correctly in every format of the binary log. `GREATEST` keeps a later
-        // time of another writer.
+        // A literal is replicated correctly in every format of the binary log. `GREATEST` keeps a
+        // later time of another writer.
         let insert = format!(
             "INSERT INTO {table} (ts, server_id) VALUES ('{text}', {id}) \
              ON DUPLICATE KEY UPDATE ts = GREATEST(ts, '{text}')"

@@ -11,7 +11,8 @@ use super::query::{deadline, source_error};
 use super::topology::Server;
 use crate::connection::{ConnectionSource, READ_ONLY};
 
-/// A primary may stay read-only, as in a cascade, and polls are frequent while callers wait for a position.
+/// A primary may stay read-only, as in a cascade, and polls are frequent while callers wait for a
+/// position.
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The connection of a lag source to its primary.
@@ -29,7 +30,8 @@ impl Primary {
         }
     }
 
-    /// Queries the server. A read-only server may be a former primary, so this connects again, at most once a second.
+    /// Queries the server. A read-only server may be a former primary, so this connects again, at
+    /// most once a second.
     pub(super) async fn query(&self) -> Result<Server, SourceError> {
         let server = Server::query(&self.source).await?;
         if server.is_writable || !self.start_reconnect() {

@@ -20,11 +20,12 @@ use crate::replication::Channel;
 const SHARED_DOMAIN: &str = "it and its primary follow each other and are writable in one GTID domain; \
     give them distinct values of gtid_domain_id, or set read_only on the replica";
 
-/// A lag source for one replication channel of a replica. It compares global transaction ids (GTIDs), so it writes
-/// nothing and needs no table.
+/// A lag source for one replication channel of a replica. It compares global transaction ids
+/// (GTIDs), so it writes nothing and needs no table.
 ///
-/// Only the [primary](Self::primary) proves that a replica has caught up. Without it the lag is a lower bound. Its
-/// details are `receives`, `applies`, and `seconds_behind` as the server computes it.
+/// Only the [primary](Self::primary) proves that a replica has caught up. Without it the lag is a
+/// lower bound. Its details are `receives`, `applies`, and `seconds_behind` as the server computes
+/// it.
 ///
 /// The user needs `REPLICATION CLIENT` on both servers. On MariaDB that is `SLAVE MONITOR`.
 ///
@@ -50,20 +51,20 @@ pub struct MysqlReplica {
 }
 
 impl MysqlReplica {
-    /// Creates a source that queries `replica`. `name` is the follower's name in messages and metrics. A position is a
-    /// number of transactions.
+    /// Creates a source that queries `replica`. `name` is the follower's name in messages and
+    /// metrics. A position is a number of transactions.
     ///
-    /// Without its [primary](Self::primary) the replica is compared with what it has received; MariaDB
-    /// needs `MASTER_USE_GTID` for that. MySQL needs `gtid_mode=ON` on both servers. Transactions that
-    /// only the replica has do not count.
+    /// Without its [primary](Self::primary) the replica is compared with what it has received;
+    /// MariaDB needs `MASTER_USE_GTID` for that. MySQL needs `gtid_mode=ON` on both servers.
+    /// Transactions that only the replica has do not count.
     ///
-    /// There is one exception, on MariaDB with `MASTER_USE_GTID=current_pos` and without the primary. Until the replica
-    /// has applied a transaction that its primary wrote, its local writes count as progress, and
-    /// [`wait_for`](health_lag::Follower::wait_for) can allow a stale read. Set the [primary](Self::primary) to prevent
-    /// that.
+    /// There is one exception, on MariaDB with `MASTER_USE_GTID=current_pos` and without the
+    /// primary. Until the replica has applied a transaction that its primary wrote, its local
+    /// writes count as progress, and [`wait_for`](health_lag::Follower::wait_for) can allow a stale
+    /// read. Set the [primary](Self::primary) to prevent that.
     ///
-    /// Without GTIDs the lag is a lower bound: the server's own `Seconds_Behind_Source`, or the age of a
-    /// [heartbeat](Self::heartbeat).
+    /// Without GTIDs the lag is a lower bound: the server's own `Seconds_Behind_Source`, or the age
+    /// of a [heartbeat](Self::heartbeat).
     pub fn new(name: impl Into<String>, replica: impl Into<ConnectionSource>) -> Self {
         Self {
             name: name.into(),
@@ -78,8 +79,8 @@ impl MysqlReplica {
 
     /// Sets the primary to compare the replica with, which turns a lower bound into a proven lag.
     ///
-    /// In a cascade, pass the server at the top. A server that follows a third one may be stale itself, so it gives
-    /// only a lower bound.
+    /// In a cascade, pass the server at the top. A server that follows a third one may be stale
+    /// itself, so it gives only a lower bound.
     pub fn primary(mut self, source: impl Into<ConnectionSource>) -> Self {
         self.primary = Some(Primary::new(source.into()));
         self
@@ -88,26 +89,26 @@ impl MysqlReplica {
     /// Declares that the service writes to the primary although it follows a third server, as in a
     /// pair of primaries. The lag behind this primary then counts as proven.
     ///
-    /// Two writable MariaDB servers that follow each other also need distinct values of `gtid_domain_id`. Otherwise the
-    /// lag is only a lower bound, with or without this option.
+    /// Two writable MariaDB servers that follow each other also need distinct values of
+    /// `gtid_domain_id`. Otherwise the lag is only a lower bound, with or without this option.
     pub fn multi_primary(mut self) -> Self {
         self.is_multi_primary = true;
         self
     }
 
-    /// Selects the replication channel, which MariaDB calls a connection. A replica with several channels needs one
-    /// source for each.
+    /// Selects the replication channel, which MariaDB calls a connection. A replica with several
+    /// channels needs one source for each.
     pub fn channel(mut self, name: impl Into<String>) -> Self {
         self.channel = Some(name.into());
         self
     }
 
-    /// Also reads the age of the newest heartbeat on the replica, as a lower bound of the lag. Use it to notice a slow
-    /// or silent link without access to the primary.
+    /// Also reads the age of the newest heartbeat on the replica, as a lower bound of the lag. Use
+    /// it to notice a slow or silent link without access to the primary.
     ///
-    /// `table` is that of `pt-heartbeat --utc`. The age includes the interval of the heartbeat and the
-    /// difference between two clocks, and it also grows if the writer stops. Unless `table` has the form
-    /// `database.table`, [`Poller::start`](health_lag::Poller::start) fails.
+    /// `table` is that of `pt-heartbeat --utc`. The age includes the interval of the heartbeat and
+    /// the difference between two clocks, and it also grows if the writer stops. Unless `table` has
+    /// the form `database.table`, [`Poller::start`](health_lag::Poller::start) fails.
     pub fn heartbeat(mut self, table: &str) -> Self {
         self.heartbeat = Some(HeartbeatTable::new(table));
         self

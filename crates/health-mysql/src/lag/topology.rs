@@ -77,8 +77,8 @@ impl Server {
             .min_by_key(|channel| channel.runs())
     }
 
-    /// Whether this replica and `primary` follow each other, and may both write in one domain. The sequence numbers of
-    /// the replica's own transactions would then pass for progress.
+    /// Whether this replica and `primary` follow each other, and may both write in one domain. The
+    /// sequence numbers of the replica's own transactions would then pass for progress.
     pub(super) fn shares_domain_with(&self, primary: &Self) -> bool {
         let mut channels = primary.channels.iter();
         self.is_writable

@@ -131,13 +131,14 @@ impl Transactions {
         let from_primary = replica.replicated.written_by(&[channel.primary_id]);
         let has_replicated = from_primary.transactions().count() > 0;
         // A former primary has its own transactions without having replicated them. Local writes
-        // that the new primary lacks are not progress. With `current_pos` and without the primary, the two
-        // look alike until the replica has applied a transaction of that primary.
+        // that the new primary lacks are not progress. With `current_pos` and without the primary,
+        // the two look alike until the replica has applied a transaction of that primary.
         let mut own = replica.history.written_by(&[server.id]);
         if primary.is_some() || !channel.uses_current_pos || has_replicated {
             own = own.shared_with(history);
         }
-        // After `RESET MASTER` the primary's numbers start again, but its history keeps what it has replicated.
+        // After `RESET MASTER` the primary's numbers start again, but its history keeps what it has
+        // replicated.
         if primary.is_some() && has_replicated {
             own = own.not_beyond(leader);
         }

@@ -17,11 +17,12 @@ use crate::connection::{ConnectionSource, READ_ONLY, is_off};
 ///
 /// # Errors
 ///
-/// Fails if the server is read-only or has no GTIDs, or if a query fails or takes more than a minute. The write has been
-/// committed all the same, so read from the primary instead of failing the request.
+/// Fails if the server is read-only or has no GTIDs, or if a query fails or takes more than a
+/// minute. The write has been committed all the same, so read from the primary instead of failing
+/// the request.
 ///
-/// The call waits for a pool like the service's own queries. On an sqlx pool, a dead server therefore looks like a
-/// full pool, and the call fails only after the pool's `acquire_timeout`.
+/// The call waits for a pool like the service's own queries. On an sqlx pool, a dead server
+/// therefore looks like a full pool, and the call fails only after the pool's `acquire_timeout`.
 ///
 /// # Cancel safety
 ///
@@ -47,8 +48,8 @@ pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Posi
     if let Some(pool) = primary.pool() {
         pool.disable_login();
     }
-    // After a switchover, a second query through a pool could reach another server. MariaDB executes only the first
-    // comment, and MySQL only the second.
+    // After a switchover, a second query through a pool could reach another server. MariaDB
+    // executes only the first comment, and MySQL only the second.
     let sql = format!(
         "SELECT {READ_ONLY}, @@global.server_id \
          /*M! , @@global.gtid_binlog_pos, 'MariaDB' */ \

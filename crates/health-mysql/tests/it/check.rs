@@ -1,4 +1,5 @@
-//! What the check reports about one server in every state. It is one test, as starting servers is slow.
+//! What the check reports about one server in every state. It is one test, as starting servers is
+//! slow.
 
 use std::time::Duration;
 
@@ -106,7 +107,8 @@ async fn refused_logins(server: &Server) {
         ),
         (
             format!("mysql://unknown:{PASSWORD}@127.0.0.1:{port}/service"),
-            // MySQL asks an unknown user for a random authentication plugin, which the client may lack.
+            // MySQL asks an unknown user for a random authentication plugin, which the client may
+            // lack.
             mysql::mariadb_or_mysql("rejected the login", "mysql"),
         ),
         (

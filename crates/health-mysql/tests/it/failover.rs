@@ -19,13 +19,15 @@ use crate::check::sqlx;
 use crate::lag::{by_gtid, heartbeat, root};
 use crate::topology::{on, pair, server};
 
-/// A dedicated connection of the superuser. Each login opens one TCP connection: it tries neither the socket nor TLS.
+/// A dedicated connection of the superuser. Each login opens one TCP connection: it tries neither
+/// the socket nor TLS.
 fn over_tcp(port: u16) -> ConnectionSource {
     let url = format!("mysql://root@127.0.0.1:{port}?prefer_socket=false&ssl-mode=DISABLED");
     ConnectionSource::connect(&url).unwrap()
 }
 
-/// Asserts that `proxy` has accepted a first connection, and at most one more for each second that has begun.
+/// Asserts that `proxy` has accepted a first connection, and at most one more for each second that
+/// has begun.
 fn assert_a_login_per_second(proxy: &Proxy, begin: Instant) {
     let logins = u64::try_from(proxy.accepted()).unwrap();
     let seconds = begin.elapsed().as_secs() + 1;

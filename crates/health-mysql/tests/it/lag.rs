@@ -179,7 +179,8 @@ async fn a_failover_begins_another_epoch() {
     }
     load(&mut on_second, 10).await;
 
-    // Only a source whose primary is the promoted server accepts the promotion, whenever it started.
+    // Only a source whose primary is the promoted server accepts the promotion, whenever it
+    // started.
     for source in [
         &old,
         &alone,

@@ -1,4 +1,5 @@
-//! Tests against real MariaDB servers. `cargo xtask servers` runs them on MySQL, except those named `on_mariadb_*`.
+//! Tests against real MariaDB servers. `cargo xtask servers` runs them on MySQL, except those named
+//! `on_mariadb_*`.
 #![allow(
     clippy::panic,
     clippy::unwrap_used,

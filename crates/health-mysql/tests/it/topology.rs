@@ -124,9 +124,11 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
         assert!(!sample.waitable);
     }
 
-    // Two primaries that follow each other are not a cascade, but need distinct domains for a proof.
+    // Two primaries that follow each other are not a cascade, but need distinct domains for a
+    // proof.
     follow(&second, &first, "").await;
-    // The idle server has applied older transactions of its primary, but its own later one still counts.
+    // The idle server has applied older transactions of its primary, but its own later one still
+    // counts.
     by_gtid_alone(&second).caught_up().await;
     let ring = by_gtid(&first, &second);
     if !is_mariadb() {
@@ -179,7 +181,8 @@ async fn a_read_waits_for_its_write_despite_local_writes_on_the_replica() {
 
     run(&mut backup, "UNLOCK TABLES").await;
     by_gtid(&replica, &primary).caught_up().await;
-    // On MySQL the local writes have a second UUID, so only the source with the primary has positions.
+    // On MySQL the local writes have a second UUID, so only the source with the primary has
+    // positions.
     for name in mariadb_or_mysql(&["compared", "alone"][..], &["compared"]) {
         let follower = monitor.follower(name).unwrap();
         follower.wait_for(written, WAIT_LIMIT).await.unwrap();

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use crate::connection::TextRow;
 
-/// Selects the standbys that commits require and the oldest commit that waits, and then a row for each standby.
-/// Without `pg_monitor`, `sync_state` and the commits of other users are hidden.
+/// Selects the standbys that commits require and the oldest commit that waits, and then a row for
+/// each standby. Without `pg_monitor`, `sync_state` and the commits of other users are hidden.
 pub(super) const SQL: &str = "SELECT \
     CASE WHEN pg_catalog.current_setting('synchronous_commit') NOT IN ('off', 'local') \
     THEN pg_catalog.current_setting('synchronous_standby_names', true) END, \
@@ -58,7 +58,8 @@ fn has_quorum(setting: &str, standbys: &[TextRow]) -> bool {
     synchronous.count() >= required
 }
 
-/// Whether a standby confirms commits. If its `sync_state` is hidden, it counts if `names` lists it.
+/// Whether a standby confirms commits. If its `sync_state` is hidden, it counts if `names` lists
+/// it.
 fn is_synchronous(standby: &TextRow, names: &[String]) -> bool {
     match standby.as_slice() {
         [_, Some(state)] => state == "sync" || state == "quorum",
@@ -69,7 +70,8 @@ fn is_synchronous(standby: &TextRow, names: &[String]) -> bool {
     }
 }
 
-/// Parses `[FIRST | ANY] 2 (a, "b")` or `a, b` into the required number and the names. The server has validated it.
+/// Parses `[FIRST | ANY] 2 (a, "b")` or `a, b` into the required number and the names. The server
+/// has validated it.
 fn parse(setting: &str) -> (usize, Vec<String>) {
     let mut required = usize::from(!setting.trim().is_empty());
     let mut names = Vec::new();

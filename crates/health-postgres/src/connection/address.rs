@@ -1,4 +1,5 @@
-//! Parses an address as libpq does, with the parameters of TLS and of other clients that `tokio-postgres` lacks.
+//! Parses an address as libpq does, with the parameters of TLS and of other clients that
+//! `tokio-postgres` lacks.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -14,7 +15,8 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::NAME;
 
-/// Parameters that hosting providers and other clients use. None of them adds security or selects a server.
+/// Parameters that hosting providers and other clients use. None of them adds security or selects a
+/// server.
 const IGNORED: [&str; 17] = [
     "client_encoding",
     "connection_limit",
@@ -35,7 +37,8 @@ const IGNORED: [&str; 17] = [
     "workaround",
 ];
 
-/// The libpq environment variables that concern the server, the login or security, and their parameters.
+/// The libpq environment variables that concern the server, the login or security, and their
+/// parameters.
 const VARIABLES: [(&str, &str); 16] = [
     ("PGCHANNELBINDING", "channel_binding"),
     ("PGDATABASE", "dbname"),
@@ -89,7 +92,8 @@ impl TlsSettings {
     pub(super) fn connector(&self) -> Result<MakeRustlsConnect, InvalidSettings> {
         let mut tls = match (&self.root, self.mode) {
             (None, Mode::Allow | Mode::Prefer | Mode::Require) => Tls::not_verified(),
-            // Anyone can get a certificate from a public authority, so only the host name proves something.
+            // Anyone can get a certificate from a public authority, so only the host name proves
+            // something.
             (None, _) => Tls::default(),
             (Some(root), Mode::VerifyFull) => Tls::with_roots_pem(read("sslrootcert", root)?)?,
             (Some(root), _) => Tls::with_roots_pem(read("sslrootcert", root)?)?.any_host_name(),
@@ -113,7 +117,8 @@ fn read(parameter: &str, path: &str) -> Result<Vec<u8>, InvalidSettings> {
     fs::read(path).map_err(|error| invalid(format!("cannot read {parameter}: {error}")))
 }
 
-/// Parses an address. `variable` reads the environment. Errors quote no value, because any may be a password.
+/// Parses an address. `variable` reads the environment. Errors quote no value, because any may be a
+/// password.
 pub(super) fn parse(
     address: &str,
     variable: impl Fn(&str) -> Option<String>,
@@ -322,7 +327,8 @@ fn percent_decode(encoded: &str) -> Option<String> {
     Some(decoded.into_owned())
 }
 
-/// Splits `text` at the first `separator` from byte `start` on. Without one, the second part is empty.
+/// Splits `text` at the first `separator` from byte `start` on. Without one, the second part is
+/// empty.
 fn split_after(text: &str, start: usize, separator: char) -> Option<(&str, &str)> {
     match text.get(start..)?.split_once(separator) {
         Some((before, after)) => Some((text.get(..start + before.len())?, after)),

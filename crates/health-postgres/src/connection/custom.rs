@@ -1,7 +1,8 @@
 //! Queries through any client.
 //!
-//! Many clients send only one statement at a time, and need the types of its columns at compile time. So the
-//! statements of a query are combined into one, which returns each row as the text of a composite value.
+//! Many clients send only one statement at a time, and need the types of its columns at compile
+//! time. So the statements of a query are combined into one, which returns each row as the text of
+//! a composite value.
 
 use std::mem::take;
 use std::time::Instant;
@@ -12,10 +13,12 @@ use health_checks::server::{CustomClient, ErrorKind, Query, QueryResult, ServerE
 use super::{ConnectionSource, Executor, Response, ResultSet, Target, TextRow};
 
 impl ConnectionSource {
-    /// Creates a source that queries through any client. Use it for a client that has no feature here. Each statement
-    /// is a `SELECT` of one `text` column, which is named `value` and is never NULL.
+    /// Creates a source that queries through any client. Use it for a client that has no feature
+    /// here. Each statement is a `SELECT` of one `text` column, which is named `value` and is never
+    /// NULL.
     ///
-    /// The client keeps control of its connections: the source sets no timeouts on them, and never closes them.
+    /// The client keeps control of its connections: the source sets no timeouts on them, and never
+    /// closes them.
     ///
     /// # Examples
     ///
@@ -41,8 +44,8 @@ impl ConnectionSource {
         Self(Box::new(CustomClient::new(client)))
     }
 
-    /// Creates a source that queries through an async closure, which saves implementing [`Query`]. The closure receives
-    /// a clone of `pool` and a statement as for [`new`](Self::new).
+    /// Creates a source that queries through an async closure, which saves implementing [`Query`].
+    /// The closure receives a clone of `pool` and a statement as for [`new`](Self::new).
     ///
     /// # Examples
     ///
@@ -63,10 +66,12 @@ impl ConnectionSource {
         Self(Box::new(CustomClient::from_fn(pool, query)))
     }
 
-    /// Creates a source that queries through a blocking closure. Use it for a synchronous client. Each call runs on a
-    /// dedicated thread, so a call that hangs delays neither the runtime nor the exit of the process.
+    /// Creates a source that queries through a blocking closure. Use it for a synchronous client.
+    /// Each call runs on a dedicated thread, so a call that hangs delays neither the runtime nor
+    /// the exit of the process.
     ///
-    /// With diesel, the closure gets a connection and returns `Ok(dsl::sql::<Text>(sql).load(&mut connection)?)`.
+    /// With diesel, the closure gets a connection and returns
+    /// `Ok(dsl::sql::<Text>(sql).load(&mut connection)?)`.
     pub fn from_blocking_fn<P, F>(pool: P, query: F) -> Self
     where
         P: Send + Sync + 'static,
@@ -94,7 +99,8 @@ impl Executor for CustomClient<String> {
     }
 }
 
-/// Combines `SELECT` statements into one. Unlike `UNION ALL`, an array guarantees the order of the rows.
+/// Combines `SELECT` statements into one. Unlike `UNION ALL`, an array guarantees the order of the
+/// rows.
 fn combine(sql: &str) -> String {
     let mut in_literal = false;
     let statements = sql.split(|c| {

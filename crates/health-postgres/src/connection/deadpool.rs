@@ -59,7 +59,8 @@ impl server::Pool for SharedPool {
     }
 }
 
-/// Sends `sql`. Closes the connection if there is no response by `deadline`, or if the response misses `target`.
+/// Sends `sql`. Closes the connection if there is no response by `deadline`, or if the response
+/// misses `target`.
 async fn query_on(connection: Object, sql: &str, target: Target, deadline: Instant) -> Response {
     let query = with_connection(
         connection,

@@ -155,8 +155,8 @@ impl Slot {
     }
 }
 
-/// Whether the caller should back off after this error. On a server without free connections, each further attempt
-/// would cost a process.
+/// Whether the caller should back off after this error. On a server without free connections, each
+/// further attempt would cost a process.
 pub(crate) fn is_refusal(error: &ServerError) -> bool {
     error.kind().is_permanent() || *error.kind() == ErrorKind::TooManyConnections
 }

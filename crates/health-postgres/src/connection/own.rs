@@ -30,9 +30,10 @@ use crate::NAME;
 const STANDBY_SEARCH: Duration = Duration::from_secs(1);
 
 impl ConnectionSource {
-    /// Creates a source with a dedicated connection to `postgres://user:password@host:port/database?…`, or to `host=…
-    /// user=… dbname=…`. Use it if the service has no supported pool, or if load on the pool must not matter. TLS works
-    /// as in libpq:
+    /// Creates a source with a dedicated connection to
+    /// `postgres://user:password@host:port/database?…`, or to `host=… user=… dbname=…`. Use it if
+    /// the service has no supported pool, or if load on the pool must not matter. TLS works as in
+    /// libpq:
     ///
     /// | `sslmode` | TLS | verifies |
     /// |---|---|---|
@@ -43,38 +44,41 @@ impl ConnectionSource {
     /// | `verify-ca` | always | the authority |
     /// | `verify-full` | always | the authority and the host name |
     ///
-    /// `sslrootcert` is a PEM file, or `system`. Without it, both `verify` modes use the system's roots, and verify
-    /// the host name. `sslcert` and `sslkey` are the PEM files of a client certificate. The files are read for each
-    /// new connection. `~/.postgresql` is not read. A Unix socket uses no TLS.
+    /// `sslrootcert` is a PEM file, or `system`. Without it, both `verify` modes use the system's
+    /// roots, and verify the host name. `sslcert` and `sslkey` are the PEM files of a client
+    /// certificate. The files are read for each new connection. `~/.postgresql` is not read. A Unix
+    /// socket uses no TLS.
     ///
-    /// As in libpq, a parameter such as `?port=` overrides the URL, and variables such as `PGHOST`, `PGPORT`,
-    /// `PGPASSWORD` and `PGSSLMODE` give the defaults. There is no default host. Service files and `.pgpass`
-    /// are not read.
+    /// As in libpq, a parameter such as `?port=` overrides the URL, and variables such as `PGHOST`,
+    /// `PGPORT`, `PGPASSWORD` and `PGSSLMODE` give the defaults. There is no default host. Service
+    /// files and `.pgpass` are not read.
     ///
-    /// The first query opens the connection. It is replaced when it has ended, and once a minute, so that a changed
-    /// password or an expired certificate is noticed. A server at its limit keeps the old one. The server sees it as
-    /// `health-check` unless the configuration has an `application_name`. Host names are resolved on a dedicated
-    /// thread, so that a resolver that hangs blocks neither the runtime nor its shutdown.
+    /// The first query opens the connection. It is replaced when it has ended, and once a minute,
+    /// so that a changed password or an expired certificate is noticed. A server at its limit keeps
+    /// the old one. The server sees it as `health-check` unless the configuration has an
+    /// `application_name`. Host names are resolved on a dedicated thread, so that a resolver that
+    /// hangs blocks neither the runtime nor its shutdown.
     ///
     /// Several hosts, and several addresses of a host, are tried in order; a silent one delays the
-    /// next by 250 ms. The first that accepts, and has the role that `target_session_attrs` and the check
-    /// or lag source expect, is used.
+    /// next by 250 ms. The first that accepts, and has the role that `target_session_attrs` and the
+    /// check or lag source expect, is used.
     ///
     /// # Errors
     ///
-    /// Fails if the address is malformed, if a file that it names cannot be used, or if it has a parameter that is
-    /// unknown or demands unsupported security, such as `sslcrl` or `gssencmode=require`. Parameters that hosting
-    /// providers add for other clients, such as `pgbouncer`, are ignored.
+    /// Fails if the address is malformed, if a file that it names cannot be used, or if it has a
+    /// parameter that is unknown or demands unsupported security, such as `sslcrl` or
+    /// `gssencmode=require`. Parameters that hosting providers add for other clients, such as
+    /// `pgbouncer`, are ignored.
     ///
-    /// Every mode but `disable` fails without a crypto provider: one that the process has installed, or the one
-    /// selected by the `ring` or `aws-lc-rs` feature.
+    /// Every mode but `disable` fails without a crypto provider: one that the process has
+    /// installed, or the one selected by the `ring` or `aws-lc-rs` feature.
     pub fn connect(address: &str) -> Result<Self, InvalidSettings> {
         let connector = Arc::new(HostConnector::parse(address)?);
         Ok(Self(Box::new(DedicatedConnection::new(connector))))
     }
 
-    /// Creates a source like [`connect`](Self::connect), but from the service's configuration and TLS connector. Use it
-    /// for settings that a URL cannot express, or for another TLS library.
+    /// Creates a source like [`connect`](Self::connect), but from the service's configuration and
+    /// TLS connector. Use it for settings that a URL cannot express, or for another TLS library.
     ///
     /// # Errors
     ///
@@ -151,8 +155,8 @@ impl HostConnector {
         })
     }
 
-    /// Connects to the first server that has the `required` role of the address. Where there is a choice of servers, it
-    /// must also be the query's `target`.
+    /// Connects to the first server that has the `required` role of the address. Where there is a
+    /// choice of servers, it must also be the query's `target`.
     async fn connect_to_any_host(
         &self,
         required: Target,
@@ -273,8 +277,8 @@ fn is_socket(host: &Host) -> bool {
     !matches!(host, Host::Tcp(_))
 }
 
-/// One configuration for each address of the host. The client would resolve the name in the blocking
-/// pool of the runtime, where each lookup that hangs occupies a thread.
+/// One configuration for each address of the host. The client would resolve the name in the
+/// blocking pool of the runtime, where each lookup that hangs occupies a thread.
 async fn resolve(host: &Config, resolver: &Resolver) -> io::Result<Vec<Config>> {
     let ([Host::Tcp(name)], []) = (host.get_hosts(), host.get_hostaddrs()) else {
         return Ok(vec![host.clone()]);
@@ -391,7 +395,8 @@ impl<C: TlsConnect<Socket>> TlsConnect<Socket> for TlsObserver<C> {
     }
 }
 
-/// Splits a configuration with several hosts, so that a name is resolved only when its host is tried.
+/// Splits a configuration with several hosts, so that a name is resolved only when its host is
+/// tried.
 fn split_by_host(config: &Config) -> Result<Vec<Config>, InvalidSettings> {
     let hosts = config.get_hosts();
     let addresses = config.get_hostaddrs();

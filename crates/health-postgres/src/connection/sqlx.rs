@@ -83,7 +83,8 @@ mod connector {
 
     async fn open(pool: &PgPool) -> Result<PgConnection, Error> {
         let options = pool.connect_options();
-        // A pool retries a refused connection, and reports a timeout. A direct attempt finds the cause.
+        // A pool retries a refused connection, and reports a timeout. A direct attempt finds the
+        // cause.
         options.connect().await?.close().await?;
         // Only a pool can run `after_connect`, which may set the role or the `search_path`.
         let temporary = pool

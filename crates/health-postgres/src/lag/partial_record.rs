@@ -1,7 +1,8 @@
 //! Recognizes a flush position that lies inside a record.
 //!
-//! A commit flushes the log up to the end of a record. Between commits the WAL writer flushes whole pages, and
-//! the rest of the last record may follow only 15 s later. Until then no follower can reach the flush position.
+//! A commit flushes the log up to the end of a record. Between commits the WAL writer flushes whole
+//! pages, and the rest of the last record may follow only 15 s later. Until then no follower can
+//! reach the flush position.
 
 const PAGE: u64 = 8 << 10;
 /// The size of a record that changes a row, with the images of its pages.
@@ -35,8 +36,8 @@ impl FlushPosition {
         self.has_commits = self.snapshot != snapshot;
     }
 
-    /// Whether a follower at `applied` waits for the rest of a record. The primary does not report where records
-    /// end, so the rule is stricter if the gap could hide a commit.
+    /// Whether a follower at `applied` waits for the rest of a record. The primary does not report
+    /// where records end, so the rule is stricter if the gap could hide a commit.
     pub(super) fn is_partial(&self, applied: u64) -> bool {
         may_be_partial(applied, self.flushed)
             && if self.has_commits {

@@ -17,7 +17,8 @@ use super::{duration, leader, position, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// The standbys are read first, so that they cannot appear ahead of the primary. Subscribers are
-/// left out, by the type of their slot. `reply_time` is read as JSON, as PostgreSQL has it from 12 on.
+/// left out, by the type of their slot. `reply_time` is read as JSON, as PostgreSQL has it from 12
+/// on.
 const SQL: &str = concat!(
     "SELECT r.application_name, s.slot_name, \
      pg_catalog.host(r.client_addr), r.state, r.write_lsn, r.replay_lsn, \
@@ -33,8 +34,8 @@ const SQL: &str = concat!(
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NamedBy {
-    /// Uses the `application_name`, which is the standby's `cluster_name` or the name in its `primary_conninfo`.
-    /// Without either, every standby is called `walreceiver`.
+    /// Uses the `application_name`, which is the standby's `cluster_name` or the name in its
+    /// `primary_conninfo`. Without either, every standby is called `walreceiver`.
     #[default]
     ApplicationName,
     /// Uses the name of the replication slot, or the `application_name` if there is no slot.
@@ -45,18 +46,19 @@ pub enum NamedBy {
 
 /// A lag source for all standbys of a primary.
 ///
-/// Use it to monitor replication through a connection to the primary alone. It reads from `pg_stat_replication` what
-/// each standby has received (`write_lsn`) and applied (`replay_lsn`).
+/// Use it to monitor replication through a connection to the primary alone. It reads from
+/// `pg_stat_replication` what each standby has received (`write_lsn`) and applied (`replay_lsn`).
 ///
-/// The primary lists only connected standbys, so the source is told how many there should be. A listed standby that has
-/// not replied for a minute has no data: it may hang. Subscribers, and receivers that apply nothing (`pg_receivewal`,
-/// backups), are left out; for subscribers see [`PostgresSlots`](super::PostgresSlots). Its details are `state` and
-/// `sync_state`.
+/// The primary lists only connected standbys, so the source is told how many there should be. A
+/// listed standby that has not replied for a minute has no data: it may hang. Subscribers, and
+/// receivers that apply nothing (`pg_receivewal`, backups), are left out; for subscribers see
+/// [`PostgresSlots`](super::PostgresSlots). Its details are `state` and `sync_state`.
 ///
 /// The same number is required after a failover. The primary cannot see that replay is
 /// paused: such a standby is stalled once it has been behind for 30 s by default.
 ///
-/// The user needs `pg_monitor`. Without it positions are hidden, and the poll fails while a standby is connected.
+/// The user needs `pg_monitor`. Without it positions are hidden, and the poll fails while a standby
+/// is connected.
 ///
 /// # Examples
 ///
@@ -85,7 +87,8 @@ struct History {
 }
 
 impl PostgresPrimary {
-    /// Creates a source that queries the primary through the service's [pool or client](ConnectionSource).
+    /// Creates a source that queries the primary through the service's
+    /// [pool or client](ConnectionSource).
     ///
     /// `standbys` is the number of standbys that should be connected: see [`Expected::AtLeast`].
     pub fn new(source: impl Into<ConnectionSource>, standbys: usize) -> Self {
@@ -98,8 +101,8 @@ impl PostgresPrimary {
         }
     }
 
-    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the primary, which the first poll
-    /// opens. `standbys` is as for [`new`](Self::new).
+    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the primary,
+    /// which the first poll opens. `standbys` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
@@ -109,15 +112,16 @@ impl PostgresPrimary {
         Ok(Self::new(ConnectionSource::connect(address)?, standbys))
     }
 
-    /// Sets where the name of a standby comes from. The default is its `application_name`; change it if the standbys
-    /// share one.
+    /// Sets where the name of a standby comes from. The default is its `application_name`; change
+    /// it if the standbys share one.
     pub fn named_by(mut self, named_by: NamedBy) -> Self {
         self.named_by = named_by;
         self
     }
 
-    /// Sets how long a standby may send no reply before its lag is unknown. The default is 60 s. It must be longer than
-    /// the standby's `wal_receiver_status_interval`, and has no effect before PostgreSQL 12.
+    /// Sets how long a standby may send no reply before its lag is unknown. The default is 60 s. It
+    /// must be longer than the standby's `wal_receiver_status_interval`, and has no effect before
+    /// PostgreSQL 12.
     pub fn max_silence(mut self, limit: Duration) -> Self {
         self.silence = limit;
         self

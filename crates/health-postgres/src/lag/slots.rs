@@ -15,10 +15,12 @@ use super::partial_record::FlushPosition;
 use super::{boolean, duration, leader, number, position, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
-/// How often a logical consumer confirms by default: `pg_recvlogical`, the JDBC driver, and an idle subscriber.
+/// How often a logical consumer confirms by default: `pg_recvlogical`, the JDBC driver, and an idle
+/// subscriber.
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long a copy still counts after a poll has seen it. Between two tables, no slot shows it for up to a second.
+/// How long a copy still counts after a poll has seen it. Between two tables, no slot shows it for
+/// up to a second.
 const COPY_GAP: Duration = Duration::from_secs(5);
 
 /// Short-lived slots are left out: those of one session, and those with which a subscriber copies a
@@ -41,30 +43,35 @@ const SQL: &str = concat!(
 ///
 /// Use it to monitor logical replication, or to notice an abandoned slot before it fills the disk.
 ///
-/// The position of a logical slot is what its subscriber has confirmed (`confirmed_flush_lsn`). A logical consumer is
-/// expected to confirm at least every 10 s. The position of a physical slot is what its standby has flushed
-/// (`restart_lsn`) but not necessarily applied, so its lag is a lower bound.
+/// The position of a logical slot is what its subscriber has confirmed (`confirmed_flush_lsn`). A
+/// logical consumer is expected to confirm at least every 10 s. The position of a physical slot is
+/// what its standby has flushed (`restart_lsn`) but not necessarily applied, so its lag is a lower
+/// bound.
 ///
-/// A physical or `pgoutput` slot without a consumer is stopped. Other plugins may be read with periodic queries,
-/// so only their lag counts. [Limits on the backlog](health_lag::LagOptions::warning_backlog) apply to the
-/// retained bytes.
+/// A physical or `pgoutput` slot without a consumer is stopped. Other plugins may be read with
+/// periodic queries, so only their lag counts.
+/// [Limits on the backlog](health_lag::LagOptions::warning_backlog) apply to the retained bytes.
 ///
-/// The server retains the log for a slot without a consumer; a remark says how much. A slot that has lost its log has
-/// no data. A slot that is dropped, or lost in a failover, raises an alert if fewer slots remain than are required, or
-/// if it is [expected](health_lag::Poller::expect_follower) by name. Its details are `type`, `active`, `retained_bytes` (the log
-/// that is kept for the slot), and from PostgreSQL 13 on `wal_status` and, with `max_slot_wal_keep_size`, `safe_bytes`
-/// (how much more may be written before the slot loses its log; negative if it can lose it at any time).
+/// The server retains the log for a slot without a consumer; a remark says how much. A slot that
+/// has lost its log has no data. A slot that is dropped, or lost in a failover, raises an alert if
+/// fewer slots remain than are required, or if it is
+/// [expected](health_lag::Poller::expect_follower) by name. Its details are `type`, `active`,
+/// `retained_bytes` (the log that is kept for the slot), and from PostgreSQL 13 on `wal_status`
+/// and, with `max_slot_wal_keep_size`, `safe_bytes` (how much more may be written before the slot
+/// loses its log; negative if it can lose it at any time).
 ///
 /// # A new subscriber
 ///
-/// **Before a cutover to a new subscriber, every row of its `pg_subscription_rel` must be in the `r` state.** Until then
-/// this source may report it as caught up although rows are missing. The primary cannot see a copy that has not begun,
-/// and a monitor that has just started may have seen none.
+/// **Before a cutover to a new subscriber, every row of its `pg_subscription_rel` must be in the
+/// `r` state.** Until then this source may report it as caught up although rows are missing. The
+/// primary cannot see a copy that has not begun, and a monitor that has just started may have seen
+/// none.
 ///
-/// When a poll sees the copy of a table, and for 5 s afterwards, no subscriber of that database is proven: the primary
-/// does not know which subscription a copy belongs to. The throttle then pauses, and routing avoids those subscribers.
-/// The check is degraded, because a copy that keeps failing looks like one that takes long. The slot of a copy is not
-/// listed, even if it has been abandoned and retains the log.
+/// When a poll sees the copy of a table, and for 5 s afterwards, no subscriber of that database is
+/// proven: the primary does not know which subscription a copy belongs to. The throttle then
+/// pauses, and routing avoids those subscribers. The check is degraded, because a copy that keeps
+/// failing looks like one that takes long. The slot of a copy is not listed, even if it has been
+/// abandoned and retains the log.
 ///
 /// # Examples
 ///
@@ -93,7 +100,8 @@ pub struct PostgresSlots {
 }
 
 impl PostgresSlots {
-    /// Creates a source that queries the primary through the service's [pool or client](ConnectionSource).
+    /// Creates a source that queries the primary through the service's
+    /// [pool or client](ConnectionSource).
     ///
     /// `slots` is the number of slots that should exist: see [`Expected::AtLeast`].
     pub fn new(source: impl Into<ConnectionSource>, slots: usize) -> Self {
@@ -106,8 +114,8 @@ impl PostgresSlots {
         }
     }
 
-    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the primary, which the first poll
-    /// opens. `slots` is as for [`new`](Self::new).
+    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the primary,
+    /// which the first poll opens. `slots` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
@@ -117,8 +125,8 @@ impl PostgresSlots {
         Ok(Self::new(ConnectionSource::connect(address)?, slots))
     }
 
-    /// Ignores physical slots, which then do not count towards the required number either. Use it if
-    /// [`PostgresPrimary`](super::PostgresPrimary) already monitors the standbys.
+    /// Ignores physical slots, which then do not count towards the required number either. Use it
+    /// if [`PostgresPrimary`](super::PostgresPrimary) already monitors the standbys.
     pub fn logical_only(mut self) -> Self {
         self.logical_only = true;
         self

@@ -15,8 +15,8 @@ use self::state::StandbyState;
 use super::{leader, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
-/// Adds the identity of the database system to the position of a primary. The start time, in microseconds,
-/// distinguishes the servers of one system.
+/// Adds the identity of the database system to the position of a primary. The start time, in
+/// microseconds, distinguishes the servers of one system.
 const IDENTITY_SQL: &str = concat!(
     leader_sql!(),
     ", system_identifier, (extract(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::int8 \
@@ -30,19 +30,22 @@ const APPLY_TIME: Duration = Duration::from_millis(250);
 
 /// A lag source for one standby. Use it to route reads, or to learn why a standby is behind.
 ///
-/// With its [primary](Self::primary) the lag is proven. Without it the lag is a lower bound: the age of what the
-/// standby has received and not applied, or the delay of the link. That delay compares the clocks of two servers.
-/// For a standby that is behind when polling starts, the age of its last replayed commit counts. That age
-/// includes the time for which the primary was idle after the commit.
+/// With its [primary](Self::primary) the lag is proven. Without it the lag is a lower bound: the
+/// age of what the standby has received and not applied, or the delay of the link. That delay
+/// compares the clocks of two servers. For a standby that is behind when polling starts, the age of
+/// its last replayed commit counts. That age includes the time for which the primary was idle after
+/// the commit.
 ///
-/// A standby is not healthy while replay is paused, while it is not connected (even if it restores from an archive), or
-/// after a minute without a message from its primary. A remark says why replay waits. Its detail is `paused`.
+/// A standby is not healthy while replay is paused, while it is not connected (even if it restores
+/// from an archive), or after a minute without a message from its primary. A remark says why replay
+/// waits. Its detail is `paused`.
 ///
-/// A server that is a primary is accepted, and not monitored, only while the source's primary is that very server. So
-/// you can list every server as a standby, if the address of the primary follows a failover, as a list of all hosts does.
+/// A server that is a primary is accepted, and not monitored, only while the source's primary is
+/// that very server. So you can list every server as a standby, if the address of the primary
+/// follows a failover, as a list of all hosts does.
 ///
-/// To route reads, use the address that the service reads from. It must name one server: behind a load balancer the
-/// source and a read may reach different standbys.
+/// To route reads, use the address that the service reads from. It must name one server: behind a
+/// load balancer the source and a read may reach different standbys.
 ///
 /// The user needs `pg_monitor` on the standby. Without it there is no data.
 ///
@@ -63,13 +66,14 @@ pub struct PostgresStandby {
     source: ConnectionSource,
     primary: Option<ConnectionSource>,
     silence: Duration,
-    /// The position of the leader in the first sample. From there on the monitor knows the age of the log.
+    /// The position of the leader in the first sample. From there on the monitor knows the age of
+    /// the log.
     first_position: OnceLock<u64>,
 }
 
 impl PostgresStandby {
-    /// Creates a source that queries the standby through the service's [pool or client](ConnectionSource). `name` is
-    /// the follower's name in messages and metrics.
+    /// Creates a source that queries the standby through the service's
+    /// [pool or client](ConnectionSource). `name` is the follower's name in messages and metrics.
     pub fn new(name: impl Into<String>, source: impl Into<ConnectionSource>) -> Self {
         Self {
             name: name.into(),
@@ -80,8 +84,8 @@ impl PostgresStandby {
         }
     }
 
-    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the standby, which the first poll
-    /// opens. `name` is as for [`new`](Self::new).
+    /// Creates a source with a [dedicated connection](ConnectionSource::connect) to the standby,
+    /// which the first poll opens. `name` is as for [`new`](Self::new).
     ///
     /// # Errors
     ///
@@ -91,15 +95,16 @@ impl PostgresStandby {
         Ok(Self::new(name, ConnectionSource::connect(address)?))
     }
 
-    /// Sets the primary to compare the standby with, which turns a lower bound into a proven lag. In a cascade, pass
-    /// the server that accepts the writes. While that server does not respond, the standby has no data.
+    /// Sets the primary to compare the standby with, which turns a lower bound into a proven lag.
+    /// In a cascade, pass the server that accepts the writes. While that server does not respond,
+    /// the standby has no data.
     pub fn primary(mut self, primary: impl Into<ConnectionSource>) -> Self {
         self.primary = Some(primary.into());
         self
     }
 
-    /// Sets how long the standby may receive no message before it counts as disconnected. The default is 60 s. It must
-    /// be longer than half of `wal_receiver_timeout`.
+    /// Sets how long the standby may receive no message before it counts as disconnected. The
+    /// default is 60 s. It must be longer than half of `wal_receiver_timeout`.
     pub fn max_silence(mut self, limit: Duration) -> Self {
         self.silence = limit;
         self
@@ -164,7 +169,8 @@ impl PostgresStandby {
 
     /// Whether the address of the primary leads to the server with this identity.
     async fn is_own_primary(&self, identity: &TextRow) -> Result<bool, SourceError> {
-        // An error fails the whole poll, so that a listed primary gets the tolerance of any failing source.
+        // An error fails the whole poll, so that a listed primary gets the tolerance of any failing
+        // source.
         let primary = self.query_primary(identity).await;
         match primary.map_err(|error| SourceError::new(format!("{NOT_A_STANDBY}; {error}")))? {
             Some(primary) => Ok(text(&primary, 3)? == text(identity, 3)?),
@@ -187,7 +193,8 @@ impl LagSource for PostgresStandby {
         let is_first = self.first_position.get().is_none();
         let readings = self.read().await?;
         if is_first && readings.followers().iter().any(is_behind) {
-            // At the first write after an idle time the last commit is old, although the standby keeps up.
+            // At the first write after an idle time the last commit is old, although the standby
+            // keeps up.
             sleep(APPLY_TIME).await;
             return self.read().await;
         }

@@ -5,9 +5,10 @@ use health_lag::{Position, SourceError};
 use super::{leader, position, query, unexpected_answer};
 use crate::connection::{ConnectionSource, Target};
 
-/// Only the insert position covers asynchronous commits. On a quiet primary a standby may not reach it for a long time:
-/// it can follow records that no commit flushes, or the header of an empty page. So unless it is flushed, this
-/// transaction takes an ID. Its commit record then follows the position, and is flushed.
+/// Only the insert position covers asynchronous commits. On a quiet primary a standby may not reach
+/// it for a long time: it can follow records that no commit flushes, or the header of an empty
+/// page. So unless it is flushed, this transaction takes an ID. Its commit record then follows the
+/// position, and is flushed.
 const SQL: &str = concat!(
     "SELECT lsn, CASE WHEN lsn IS NULL THEN NULL \
      WHEN lsn > pg_catalog.pg_current_wal_flush_lsn() THEN pg_catalog.txid_current() END \
@@ -20,17 +21,19 @@ const SQL: &str = concat!(
 /// [`Follower::wait_for`](health_lag::Follower::wait_for).
 ///
 /// Call it after the commit, through any connection to the primary. It also covers commits with
-/// `synchronous_commit = off`. It takes one round trip and at most one transaction ID, and needs no privileges.
+/// `synchronous_commit = off`. It takes one round trip and at most one transaction ID, and needs no
+/// privileges.
 ///
-/// The position also includes the writes of open transactions, which can add `wal_writer_delay` (200 ms) to the wait.
+/// The position also includes the writes of open transactions, which can add `wal_writer_delay`
+/// (200 ms) to the wait.
 ///
 /// # Errors
 ///
-/// Fails if the server is a standby, or if the query fails or takes more than a minute. The write has been committed
-/// all the same, so read from the primary instead of failing the request.
+/// Fails if the server is a standby, or if the query fails or takes more than a minute. The write
+/// has been committed all the same, so read from the primary instead of failing the request.
 ///
-/// The call waits for a pool like the service's own queries. On an sqlx pool, a dead server therefore looks like a
-/// full pool, and the call fails only after the pool's `acquire_timeout`.
+/// The call waits for a pool like the service's own queries. On an sqlx pool, a dead server
+/// therefore looks like a full pool, and the call fails only after the pool's `acquire_timeout`.
 ///
 /// # Cancel safety
 ///

@@ -1,4 +1,5 @@
-//! The check against a real server: logins, roles, writes, connections, and its effect on readiness.
+//! The check against a real server: logins, roles, writes, connections, and its effect on
+//! readiness.
 
 use std::time::Duration;
 

@@ -38,7 +38,8 @@ impl ServerCheck for Postgres {
     }
 
     async fn shared(port: u16) -> Vec<Registration> {
-        // sqlx returns a connection in the background, so a larger pool may grow at any run, which looks like a leak.
+        // sqlx returns a connection in the background, so a larger pool may grow at any run, which
+        // looks like a leak.
         let pools = pools(&address("app", port), 1);
         pools.map(|pool| PostgresCheck::new(pool).into()).into()
     }

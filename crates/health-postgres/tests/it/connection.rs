@@ -324,7 +324,8 @@ async fn until_ok<T, E>(attempt: impl AsyncFn() -> Result<T, E>) -> T {
     }
 }
 
-/// sqlx counts the connections that it is opening, so a single waiting query makes its pool look occupied.
+/// sqlx counts the connections that it is opening, so a single waiting query makes its pool look
+/// occupied.
 #[tokio::test]
 async fn a_replica_that_has_never_connected_is_not_busy() {
     let server = start_without_password().await;

@@ -123,8 +123,8 @@ pub(super) async fn write(client: &Client, rows: u32) {
     run(client, &sql).await;
 }
 
-/// Starts a standby, and writes to its primary. A standby learns the position of its primary with the
-/// first record, which an idle primary writes only after 15 s.
+/// Starts a standby, and writes to its primary. A standby learns the position of its primary with
+/// the first record, which an idle primary writes only after 15 s.
 pub(super) async fn start_streaming_standby(primary: &Server) -> Server {
     let on_primary = admin(primary.port).await;
     // The checkpoint of the backup would remove log that an earlier standby has yet to receive.

@@ -61,8 +61,8 @@ fn sqlx08(address: &str, size: u32) -> sqlx08::PgPool {
         .unwrap()
 }
 
-/// Starts a server that asks for no password. Hashing one takes sqlx so long in a debug build that a few logins can
-/// outlast the timeout of a check.
+/// Starts a server that asks for no password. Hashing one takes sqlx so long in a debug build that
+/// a few logins can outlast the timeout of a check.
 async fn start_without_password() -> Server {
     let server = postgres::start().await;
     let rules = server.directory().join("data/pg_hba.conf");

@@ -1,4 +1,5 @@
-//! Replication slots: one that is consumed, one without a consumer, one that loses its log, one whose copy fails.
+//! Replication slots: one that is consumed, one without a consumer, one that loses its log, one
+//! whose copy fails.
 
 use health_postgres::lag::PostgresSlots;
 use health_testkit::harness::{WAIT_LIMIT, until_async};
@@ -49,7 +50,8 @@ async fn a_subscription_is_degraded_until_it_has_copied_its_tables() {
     pager.check_says(copying).await;
 
     run(&on_subscriber, "DELETE FROM orders").await;
-    // Between two attempts to copy there is no slot for a moment, so the check alone does not prove the copy.
+    // Between two attempts to copy there is no slot for a moment, so the check alone does not prove
+    // the copy.
     retry(async || {
         let rows = on_subscriber.query("SELECT id FROM orders", &[]).await;
         (rows.unwrap().len() == 100).then_some(())

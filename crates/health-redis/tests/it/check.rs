@@ -10,7 +10,8 @@ use health_testkit::server::{Server, free_port};
 
 use crate::{connect, connection, execute, start, start_replica};
 
-/// The latency of the `PING` is reported even if a later command fails, and not if the `PING` fails.
+/// The latency of the `PING` is reported even if a later command fails, and not if the `PING`
+/// fails.
 #[tokio::test]
 async fn latency() {
     let server = start(&[]);
@@ -80,7 +81,8 @@ async fn memory_against_maxmemory() {
 
 #[tokio::test]
 async fn a_server_that_loads_its_data_is_unhealthy_until_it_has() {
-    // Loading takes 1 ms a key, until the test removes the delay. The server answers its clients meanwhile.
+    // Loading takes 1 ms a key, until the test removes the delay. The server answers its clients
+    // meanwhile.
     let mut server = start(&[
         "--key-load-delay",
         "1000",

@@ -1,4 +1,5 @@
-//! Connections: each kind recovers from an outage, sends one command at a time, and leaves nothing behind.
+//! Connections: each kind recovers from an outage, sends one command at a time, and leaves nothing
+//! behind.
 
 use std::time::Duration;
 
@@ -239,7 +240,8 @@ async fn a_leaked_pool_fails_the_key_value_check_and_a_busy_one_does_not() {
         .run_until("stuck", |state| state.status() == CheckStatus::Unhealthy)
         .await;
 
-    // The connection is always taken, but changes hands. Each request waits for longer than a run does.
+    // The connection is always taken, but changes hands. Each request waits for longer than a run
+    // does.
     let mut requests = JoinSet::new();
     for pool in [pool.clone(), pool.clone(), pool] {
         requests.spawn(async move {

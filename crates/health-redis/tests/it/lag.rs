@@ -207,7 +207,8 @@ async fn a_failover_begins_another_epoch() {
     assert!(alone.remarked("has no link").await.stopped);
     let mut on_replica = connection(&replica).await;
     let () = execute(&mut on_replica, "REPLICAOF NO ONE").await;
-    // Only a source whose primary is the promoted server accepts the promotion, whenever it started.
+    // Only a source whose primary is the promoted server accepts the promotion, whenever it
+    // started.
     for source in [
         &alone,
         &old,

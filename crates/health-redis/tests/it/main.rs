@@ -1,4 +1,5 @@
-//! Tests against real servers: Debian's `redis-server`, unless `HEALTH_REDIS` is the path of another server.
+//! Tests against real servers: Debian's `redis-server`, unless `HEALTH_REDIS` is the path of
+//! another server.
 #![allow(
     clippy::panic,
     clippy::unwrap_used,

@@ -1,4 +1,5 @@
-//! Polls a server on a dedicated thread, so that its accept loop does not queue behind the handlers.
+//! Polls a server on a dedicated thread, so that its accept loop does not queue behind the
+//! handlers.
 
 use std::future::pending;
 use std::io;
@@ -10,16 +11,18 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-/// The usual stack of a main thread, on which a server runs without this crate. Only the pages in use take memory.
+/// The usual stack of a main thread, on which a server runs without this crate. Only the pages in
+/// use take memory.
 const STACK_SIZE: usize = 8 << 20;
 
 /// How long the drop of a runtime waits for a server that blocks its thread.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Awaits `server`, which must catch its own panics. The tasks that it spawns run on the current runtime.
+/// Awaits `server`, which must catch its own panics. The tasks that it spawns run on the current
+/// runtime.
 ///
-/// Dropping this future makes the thread drop the server. The caller does not wait for that, so a server that blocks
-/// cannot delay the later steps.
+/// Dropping this future makes the thread drop the server. The caller does not wait for that, so a
+/// server that blocks cannot delay the later steps.
 pub(super) async fn run<T: Send + 'static>(
     server: impl Future<Output = T> + Send + 'static,
 ) -> io::Result<T> {
@@ -30,19 +33,23 @@ pub(super) async fn run<T: Send + 'static>(
     }
     let thread = ServerThread::spawn(runtime.clone(), server)?;
     let _cancel_on_drop = thread.token.clone().drop_guard();
-    // A separate task owns the thread, so that only the drop of the runtime waits for a cancelled server.
+    // A separate task owns the thread, so that only the drop of the runtime waits for a cancelled
+    // server.
     match runtime.spawn(thread.output()).await {
         Ok(Some(output)) => Ok(output),
-        // The server cannot panic, so the runtime is shutting down, and is about to drop this future too.
+        // The server cannot panic, so the runtime is shutting down, and is about to drop this
+        // future too.
         Ok(None) | Err(_) => pending().await,
     }
 }
 
-/// The thread of a server. Dropping it cancels the server and joins the thread, after which the port is free.
+/// The thread of a server. Dropping it cancels the server and joins the thread, after which the
+/// port is free.
 struct ServerThread<T> {
     token: CancellationToken,
     output: oneshot::Receiver<T>,
-    /// Disconnects when the server has been dropped. Unlike a join, a wait for this can have a timeout.
+    /// Disconnects when the server has been dropped. Unlike a join, a wait for this can have a
+    /// timeout.
     finished: mpsc::Receiver<()>,
     handle: Option<JoinHandle<()>>,
 }

@@ -19,7 +19,8 @@ impl BlockDetector {
         }
     }
 
-    /// Records one tick, at which the runtime has not responded for `stall`. Returns whether the worker is hung.
+    /// Records one tick, at which the runtime has not responded for `stall`. Returns whether the
+    /// worker is hung.
     pub(super) fn observe(&mut self, occupies_thread: bool, stall: Duration) -> bool {
         if occupies_thread {
             self.occupied += self.tick;
@@ -36,7 +37,8 @@ mod tests {
 
     #[test]
     fn a_worker_is_hung_if_it_occupies_a_thread_of_a_stalled_runtime_for_its_timeout() {
-        // A character for each second: whether the worker occupies a thread, and the stall. The timeout is 3 s.
+        // A character for each second: whether the worker occupies a thread, and the stall. The
+        // timeout is 3 s.
         for (worker, stalls, expected) in [
             ("######", "012345", Some(3)),
             // The other threads work, or stall only briefly.

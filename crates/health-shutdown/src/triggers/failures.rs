@@ -1,5 +1,5 @@
-//! Tracks the critical checks that fail, and decides when one has failed for long enough. Pure: time is
-//! an argument.
+//! Tracks the critical checks that fail, and decides when one has failed for long enough. Pure:
+//! time is an argument.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
@@ -66,7 +66,8 @@ struct FailingCheck {
 }
 
 impl FailingCheck {
-    /// Whether the failure has lasted for `time`, and is neither ignored nor waiting for a retry after a veto.
+    /// Whether the failure has lasted for `time`, and is neither ignored nor waiting for a retry
+    /// after a veto.
     fn is_due(&self, time: Duration, now: Instant) -> bool {
         now - self.since >= time && self.next_attempt.is_some_and(|at| at <= now)
     }
@@ -140,7 +141,8 @@ impl FailureTracker {
         failure.is_some_and(|failure| !std::mem::replace(&mut failure.confirmed, true))
     }
 
-    /// Records a veto. Returns the time until the guards are asked again; `None` if the veto has timed out.
+    /// Records a veto. Returns the time until the guards are asked again; `None` if the veto has
+    /// timed out.
     pub(crate) fn veto(&mut self, check: &str, now: Instant) -> Option<Duration> {
         let failure = self.by_check.get_mut(check)?;
         let mut retry = MAX_RETRY.min(FIRST_RETRY * 2_u32.pow(failure.vetoes.min(10)));
@@ -174,8 +176,9 @@ mod tests {
         CriticalPolicy::after(secs(5)).jitter(secs(0))
     }
 
-    /// Plays one check, a character for each second: `x` a failed run, `-` no new run, `.` a success that is
-    /// observed, `r` one that is missed, followed by a failure. Returns the second at which it was due.
+    /// Plays one check, a character for each second: `x` a failed run, `-` no new run, `.` a
+    /// success that is observed, `r` one that is missed, followed by a failure. Returns the second
+    /// at which it was due.
     fn due_at(policy: CriticalPolicy, results: &str) -> Option<usize> {
         let start = clock::instant();
         let mut failures = FailureTracker::new(policy, 0.5, start);

@@ -29,8 +29,8 @@ pub(crate) fn install_hook(shutdown: &Arc<Inner>) {
 
 /// Begins the shutdown on another thread, because the caller must not wait.
 ///
-/// Tasks that a panicking runtime thread wakes would wait for the previous hook, which may block if stderr
-/// is not read. The thread that receives signals must be free for the next signal.
+/// Tasks that a panicking runtime thread wakes would wait for the previous hook, which may block if
+/// stderr is not read. The thread that receives signals must be free for the next signal.
 pub(crate) fn begin_on_thread(shutdown: &Arc<Inner>, reason: Reason) {
     let begin = {
         let shutdown = Arc::clone(shutdown);

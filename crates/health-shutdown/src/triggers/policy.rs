@@ -14,21 +14,21 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A policy that shuts the service down, with exit code 70, when a critical check stays unhealthy.
 ///
-/// Pass it to [`on_critical_failure`](crate::ShutdownBuilder::on_critical_failure), so that the service's supervisor
-/// restarts a process that cannot recover by itself.
+/// Pass it to [`on_critical_failure`](crate::ShutdownBuilder::on_critical_failure), so that the
+/// service's supervisor restarts a process that cannot recover by itself.
 ///
-/// The policy covers every critical check and reporter, including missed heartbeats. A failure that a cluster's
-/// budget keeps ready does not count. Maintenance suspends the policy, and the time of a failure starts again when the
-/// maintenance ends. A failed worker still ends the process.
-/// A node is not restarted for waiting until its lag is known, or for its cluster's shared configuration.
+/// The policy covers every critical check and reporter, including missed heartbeats. A failure that
+/// a cluster's budget keeps ready does not count. Maintenance suspends the policy, and the time of
+/// a failure starts again when the maintenance ends. A failed worker still ends the process. A node
+/// is not restarted for waiting until its lag is known, or for its cluster's shared configuration.
 ///
-/// A policy cannot act while the tokio runtime is blocked, so it also has a thread watch the runtime. If the runtime of
-/// a running node stalls for 3 s, readiness fails; after 10 s liveness fails too. A [dry run](Self::dry_run) does not
-/// watch the runtime.
+/// A policy cannot act while the tokio runtime is blocked, so it also has a thread watch the
+/// runtime. If the runtime of a running node stalls for 3 s, readiness fails; after 10 s liveness
+/// fails too. A [dry run](Self::dry_run) does not watch the runtime.
 ///
-/// Use [`only`](Self::only) to name the faults that a restart repairs. **If the policy covers a database that all
-/// replicas share, its outage restarts all of them**, unless they form a cluster with `health-cluster`, whose restart
-/// guard limits how many restart at a time.
+/// Use [`only`](Self::only) to name the faults that a restart repairs. **If the policy covers a
+/// database that all replicas share, its outage restarts all of them**, unless they form a cluster
+/// with `health-cluster`, whose restart guard limits how many restart at a time.
 ///
 /// # Examples
 ///
@@ -64,8 +64,8 @@ pub(crate) enum PolicyProblem {
 impl CriticalPolicy {
     /// Creates a policy that shuts down when a critical check has been unhealthy for `time`.
     ///
-    /// One more run must confirm the failure, and no [guard](Self::guard) may veto. Choose a time in which the check
-    /// would recover from a passing fault, such as 30 s.
+    /// One more run must confirm the failure, and no [guard](Self::guard) may veto. Choose a time
+    /// in which the check would recover from a passing fault, such as 30 s.
     pub fn after(time: Duration) -> Self {
         Self {
             after: time,
@@ -82,8 +82,8 @@ impl CriticalPolicy {
 
     /// Logs and counts the failures of checks, instead of shutting down.
     ///
-    /// Use it to see what a new policy would do in production. A dry run fails no probe, but a failed worker still
-    /// shuts the service down.
+    /// Use it to see what a new policy would do in production. A dry run fails no probe, but a
+    /// failed worker still shuts the service down.
     pub fn dry_run(mut self) -> Self {
         self.is_dry_run = true;
         self
@@ -92,8 +92,9 @@ impl CriticalPolicy {
     /// Limits the policy to the checks with these names. By default it covers every critical check.
     ///
     /// Name the faults that a restart repairs. If a name is not that of a critical check,
-    /// [`Shutdown::run`](crate::Shutdown::run) logs an error that lists the critical checks. The service still starts
-    /// and no probe fails, because the check may be registered later. The policy covers it from then on.
+    /// [`Shutdown::run`](crate::Shutdown::run) logs an error that lists the critical checks. The
+    /// service still starts and no probe fails, because the check may be registered later. The
+    /// policy covers it from then on.
     pub fn only(mut self, names: impl IntoIterator<Item: Into<String>>) -> Self {
         let only = self.only.get_or_insert_default();
         only.extend(names.into_iter().map(Into::into));
@@ -102,8 +103,9 @@ impl CriticalPolicy {
 
     /// Excludes the checks with these names from the policy.
     ///
-    /// Use it for a dependency that all replicas share. An unknown name is logged as an error, as in
-    /// [`only`](Self::only). Neither method applies to workers: a failed worker always shuts the service down.
+    /// Use it for a dependency that all replicas share. An unknown name is logged as an error, as
+    /// in [`only`](Self::only). Neither method applies to workers: a failed worker always shuts the
+    /// service down.
     pub fn except(mut self, names: impl IntoIterator<Item: Into<String>>) -> Self {
         self.except.extend(names.into_iter().map(Into::into));
         self
@@ -119,7 +121,8 @@ impl CriticalPolicy {
 
     /// Sets the longest random delay that is added to the time of [`after`](Self::after).
     ///
-    /// The delay keeps replicas from stopping at the same moment. The default is a tenth of that time, at most 5 s.
+    /// The delay keeps replicas from stopping at the same moment. The default is a tenth of that
+    /// time, at most 5 s.
     pub fn jitter(mut self, time: Duration) -> Self {
         self.jitter = Some(time);
         self
@@ -127,9 +130,9 @@ impl CriticalPolicy {
 
     /// Adds a guard, which can veto the shutdown.
     ///
-    /// Use it to postpone a restart that would do harm, for example during a backup. A guard that panics or does not
-    /// respond within 5 s counts as a veto. After a veto, the guards are asked again in 5 s. For a check, that interval
-    /// doubles up to 5 min.
+    /// Use it to postpone a restart that would do harm, for example during a backup. A guard that
+    /// panics or does not respond within 5 s counts as a veto. After a veto, the guards are asked
+    /// again in 5 s. For a check, that interval doubles up to 5 min.
     pub fn guard(mut self, guard: impl Guard) -> Self {
         self.guards.push(Arc::new(guard));
         self
@@ -143,9 +146,11 @@ impl CriticalPolicy {
         self
     }
 
-    /// Sets how long guards can delay the shutdown for a failed worker or liveness check. The default is 30 s.
+    /// Sets how long guards can delay the shutdown for a failed worker or liveness check. The
+    /// default is 30 s.
     ///
-    /// Only a restart repairs those failures, so their vetoes expire. For other checks a veto has no time limit.
+    /// Only a restart repairs those failures, so their vetoes expire. For other checks a veto has
+    /// no time limit.
     pub fn veto_timeout(mut self, timeout: Duration) -> Self {
         self.veto_timeout = timeout;
         self
@@ -174,7 +179,8 @@ impl CriticalPolicy {
         is_critical(check) && check.spec().allows_restart() && is_included && !is_excluded
     }
 
-    /// The guards to ask now. A cluster's guard reserves a restart, so the guards of extensions come last.
+    /// The guards to ask now. A cluster's guard reserves a restart, so the guards of extensions
+    /// come last.
     pub(super) fn guards(&self, health: &Health) -> Vec<Arc<dyn Guard>> {
         let mut guards = self.guards.clone();
         if self.extension_guards {
@@ -203,7 +209,8 @@ impl CriticalPolicy {
         for name in &self.except {
             let subject = format!("the critical policy names `{name}` in `except`");
             match report.check(name) {
-                // After a typo the policy covers the check that was to be excluded, such as a shared database.
+                // After a typo the policy covers the check that was to be excluded, such as a
+                // shared database.
                 None => problems.push(PolicyProblem::Error(format!(
                     "{subject}, but no such check is registered; {critical_checks}"
                 ))),

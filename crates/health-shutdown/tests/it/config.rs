@@ -43,7 +43,8 @@ async fn the_configuration_changes_only_the_options_of_the_policy_that_it_names(
     }
 }
 
-/// What a service logs about its policy, if the code limits it to `name` and the configuration has these `options`.
+/// What a service logs about its policy, if the code limits it to `name` and the configuration has
+/// these `options`.
 async fn configured_policy_lines(name: &str, options: Value) -> Vec<String> {
     let policy = CriticalPolicy::after(secs(5)).only([name]);
     let config = from_value(json!({"on_critical_failure": options})).unwrap();

@@ -37,8 +37,8 @@ enum Jobs {
     AllHang,
 }
 
-/// For how many minutes the service ran, in how many of them it was degraded, its exit code, and the jobs that it took
-/// and never finished.
+/// For how many minutes the service ran, in how many of them it was degraded, its exit code, and
+/// the jobs that it took and never finished.
 type Outcome = (u32, u32, u8, u32);
 
 #[test]

@@ -1,6 +1,7 @@
 //! The README's program, and its twin: the same service in plain axum, without the toolkit.
 //!
-//! It listens on `ADDRESS`, and runs as the twin if `BY_HAND` is set. `PART` names an optional part from `parts.rs`.
+//! It listens on `ADDRESS`, and runs as the twin if `BY_HAND` is set. `PART` names an optional part
+//! from `parts.rs`.
 #![allow(
     clippy::disallowed_methods,
     clippy::duration_suboptimal_units,

@@ -60,7 +60,8 @@ async fn submit(jobs: Option<Sender<String>>) -> &'static str {
     }
 }
 
-/// 100 words in 15 s. The pause of 5 s comes after the drain delay, as that of a language model which calls a tool.
+/// 100 words in 15 s. The pause of 5 s comes after the drain delay, as that of a language model
+/// which calls a tool.
 fn words() -> impl Stream<Item = &'static str> {
     stream::iter(1..=100).then(async |number| {
         let pause = if number == 81 { 5_000 } else { 100 };

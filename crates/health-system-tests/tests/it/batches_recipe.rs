@@ -1,4 +1,5 @@
-//! Runs the code of `docs/recipes/batches.md` with a stuck client, invalid rows, and an outage of a real PostgreSQL.
+//! Runs the code of `docs/recipes/batches.md` with a stuck client, invalid rows, and an outage of a
+//! real PostgreSQL.
 
 use std::future::pending;
 use std::net::SocketAddr;

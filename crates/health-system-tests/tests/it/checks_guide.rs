@@ -1,4 +1,5 @@
-//! Runs the custom check of `docs/checks.md` behind a lock on a real PostgreSQL. `docs/databases.md` has the same query.
+//! Runs the custom check of `docs/checks.md` behind a lock on a real PostgreSQL.
+//! `docs/databases.md` has the same query.
 
 use std::time::Duration;
 
@@ -28,7 +29,8 @@ fn watch_without_limit(health: &Health, pool: PgPool) -> Result<(), Error> {
     health.register(check.timeout(Duration::from_secs(1)))
 }
 
-/// Lets the check fail more often than `service` has connections. Returns its node, and whether a request succeeds then.
+/// Lets the check fail more often than `service` has connections. Returns its node, and whether a
+/// request succeeds then.
 async fn run_behind_lock(
     service: &PgPool,
     watch: impl FnOnce(&Health) -> Result<(), Error>,

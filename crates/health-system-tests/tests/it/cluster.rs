@@ -1,4 +1,5 @@
-//! What happens to a cluster in production. The replicas are processes of `cluster_node`, seen from outside.
+//! What happens to a cluster in production. The replicas are processes of `cluster_node`, seen from
+//! outside.
 
 mod bad_rounds;
 mod failing_jobs;

@@ -9,7 +9,8 @@ include!(concat!(env!("OUT_DIR"), "/after_release.rs"));
 
 const POOL_SIZE: usize = 10;
 
-/// Silences all connections but one while requests use them. Returns how many requests then succeed at the same time.
+/// Silences all connections but one while requests use them. Returns how many requests then succeed
+/// at the same time.
 async fn capacity_after_failover(options: PgPoolOptions, server_port: u16) -> usize {
     let (proxy, port) = Proxy::start(server_port, Duration::ZERO);
     let pool = options

@@ -22,7 +22,8 @@ fn wait_for(service: &Server, path: &str, words: &str) {
     });
 }
 
-/// Waits for a status of the readiness probe. The service stays alive and serves requests meanwhile.
+/// Waits for a status of the readiness probe. The service stays alive and serves requests
+/// meanwhile.
 fn wait_for_readiness(service: &Server, code: u16) {
     until(&format!("readiness {code}"), || {
         assert_eq!(get(service, "/internal/live").0, 200);

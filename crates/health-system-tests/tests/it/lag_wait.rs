@@ -1,5 +1,5 @@
-//! The wait of a critical lag check fails only readiness. A real fault also counts for liveness, a critical policy and a
-//! cluster.
+//! The wait of a critical lag check fails only readiness. A real fault also counts for liveness, a
+//! critical policy and a cluster.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -78,7 +78,8 @@ fn is_within(second: Option<u64>, expected: Range<u64>) -> bool {
     second.is_some_and(|second| expected.contains(&second))
 }
 
-/// The ways in which a check can cause a restart: by itself, behind thresholds, and through critical groups.
+/// The ways in which a check can cause a restart: by itself, behind thresholds, and through
+/// critical groups.
 fn nodes() -> [(Health, LagMonitor); 3] {
     let node = |configure| {
         let health = Health::new();

@@ -1,5 +1,6 @@
-//! Tests the files of `docs/operations` with the programs for which they are written. Only addresses and intervals
-//! are replaced. The systemd unit, the dashboard and the Kubernetes manifests are only validated here.
+//! Tests the files of `docs/operations` with the programs for which they are written. Only
+//! addresses and intervals are replaced. The systemd unit, the dashboard and the Kubernetes
+//! manifests are only validated here.
 
 mod agent_check;
 mod alerts;

@@ -1,5 +1,5 @@
-//! Runs an example as a child process, which is killed when it is dropped. Every wait is for a condition, with a
-//! timeout.
+//! Runs an example as a child process, which is killed when it is dropped. Every wait is for a
+//! condition, with a timeout.
 #![allow(
     clippy::disallowed_methods,
     reason = "a test that waits needs a timeout"
@@ -131,8 +131,8 @@ impl Drop for Node {
     }
 }
 
-/// Sends a signal by its name, with the shell's `kill` builtin. After `STOP` it waits until the process has
-/// stopped, because its threads can run on for a while on a busy machine.
+/// Sends a signal by its name, with the shell's `kill` builtin. After `STOP` it waits until the
+/// process has stopped, because its threads can run on for a while on a busy machine.
 pub(crate) fn signal(child: &Child, name: &str) {
     let kill = format!("kill -{name} {}", child.id());
     let status = Command::new("sh").args(["-c", &kill]).status().unwrap();

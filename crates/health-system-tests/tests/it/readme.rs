@@ -1,5 +1,5 @@
-//! The README's program says what the README shows, during a SIGTERM, an outage and a failover of real PostgreSQL.
-//! `twin` compares what its clients get with a hand-written service.
+//! The README's program says what the README shows, during a SIGTERM, an outage and a failover of
+//! real PostgreSQL. `twin` compares what its clients get with a hand-written service.
 
 use std::io::Write as _;
 use std::net::TcpStream;

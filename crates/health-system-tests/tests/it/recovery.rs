@@ -1,4 +1,5 @@
-//! Recovery that requests drive: the rate check, the cluster and the shutdown manager together, in paused time.
+//! Recovery that requests drive: the rate check, the cluster and the shutdown manager together, in
+//! paused time.
 
 use std::time::Duration;
 
@@ -54,8 +55,8 @@ async fn start(store: &MemoryStore, count: usize) -> Vec<Replica> {
 
 #[tokio::test(start_paused = true)]
 async fn errors_restart_one_member_and_only_while_most_are_well() {
-    // `+` is well, `E` has errors, `e` has errors in too few requests, `B` has one burst, and `.` is idle.
-    // `M` has errors in maintenance.
+    // `+` is well, `E` has errors, `e` has errors in too few requests, `B` has one burst, and `.`
+    // is idle. `M` has errors in maintenance.
     for (members, expected) in [
         ("++E", 1),
         ("+++EE", 1),

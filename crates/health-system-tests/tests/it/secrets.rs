@@ -1,4 +1,5 @@
-//! Plants a secret in each kind of error and text, and searches every endpoint while a step holds the shutdown open.
+//! Plants a secret in each kind of error and text, and searches every endpoint while a step holds
+//! the shutdown open.
 
 use std::future::pending;
 use std::io;
@@ -148,7 +149,8 @@ async fn the_cause_of_a_shutdown_is_in_the_report_and_the_log_but_is_not_served(
                 .install()
                 .unwrap();
             spawn(&shutdown, kind, "first", end);
-            // These fail when the shutdown has begun. A second startup task would wait for the first one.
+            // These fail when the shutdown has begun. A second startup task would wait for the
+            // first one.
             if kind != "startup task" {
                 spawn(&shutdown, kind, "second", end);
             }

@@ -21,7 +21,8 @@ fn open(service: &Node, path: &str, headers: &str) -> TcpStream {
     stream
 }
 
-/// Opens the streams, sends SIGTERM, and asserts that each ends with `end`, and the process with code 0.
+/// Opens the streams, sends SIGTERM, and asserts that each ends with `end`, and the process with
+/// code 0.
 fn assert_clean_end(paths: &[&str], headers: &str, end: &[u8]) {
     let service = Node::start_example("streams", &["127.0.0.1:0"]);
     service.wait_for("/readyz", 200);

@@ -55,7 +55,8 @@ fn ticks() -> Items {
     stream::repeat(()).then(tick).boxed()
 }
 
-/// Begins a shutdown at the first item of a stream. Returns the items, the stream's status, and the exit code.
+/// Begins a shutdown at the first item of a stream. Returns the items, the stream's status, and the
+/// exit code.
 async fn stop_during_stream(
     health: &Health,
     service: HealthServer<impl health_server::Health>,

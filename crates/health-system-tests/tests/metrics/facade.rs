@@ -1,4 +1,5 @@
-//! The `metrics` crate with its Prometheus exporter. A test that needs the global recorder has a separate process.
+//! The `metrics` crate with its Prometheus exporter. A test that needs the global recorder has a
+//! separate process.
 
 use std::time::Duration;
 
@@ -119,7 +120,8 @@ fn a_blocked_runtime_does_not_stay_ready() {
     });
 }
 
-/// Runs `end` on a node that is published as ready. `end` also gets a function that reads the readiness.
+/// Runs `end` on a node that is published as ready. `end` also gets a function that reads the
+/// readiness.
 fn with_ready_node(test: &str, end: impl AsyncFnOnce(Health, &dyn Fn() -> f64)) {
     alone(test, || {
         let (health, export) = (Health::new(), install(None));

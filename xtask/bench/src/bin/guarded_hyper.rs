@@ -1,5 +1,5 @@
-//! The server that others are compared with: hyper 1 with the limits that a server on an open network needs,
-//! `health-http`'s response headers, and a static body. `guarded_hyper BODY_BYTES`
+//! The server that others are compared with: hyper 1 with the limits that a server on an open
+//! network needs, `health-http`'s response headers, and a static body. `guarded_hyper BODY_BYTES`
 #![allow(clippy::disallowed_methods, reason = "this program owns its tasks")]
 #![allow(clippy::print_stdout, reason = "it prints its address")]
 

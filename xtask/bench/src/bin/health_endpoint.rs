@@ -19,7 +19,8 @@ struct Flags {
     runtime: Runtime,
     #[arg(long, default_value_t = 0)]
     checks: usize,
-    /// In seconds. The default is longer than a measurement, so that each check runs once, before it.
+    /// In seconds. The default is longer than a measurement, so that each check runs once, before
+    /// it.
     #[arg(long, default_value_t = 3600)]
     interval: u64,
 }

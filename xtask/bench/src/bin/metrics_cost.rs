@@ -1,4 +1,5 @@
-//! Prints the CPU time of `/metrics` in milliseconds, for 1,000 checks that have full histories and new results.
+//! Prints the CPU time of `/metrics` in milliseconds, for 1,000 checks that have full histories and
+//! new results.
 #![allow(clippy::print_stdout, reason = "it prints its result")]
 
 use std::time::Duration;

@@ -1,7 +1,8 @@
-//! An axum service that serves `/readyz` from one database check: by hand, with healthkit or with this toolkit.
-//! As the limit for their request rates, it can also serve a constant response.
+//! An axum service that serves `/readyz` from one database check: by hand, with healthkit or with
+//! this toolkit. As the limit for their request rates, it can also serve a constant response.
 //!
-//! The database is a timer. `/queries` returns the number of its queries, and `/fail` and `/hang` break it.
+//! The database is a timer. `/queries` returns the number of its queries, and `/fail` and `/hang`
+//! break it.
 #![allow(clippy::print_stdout, reason = "it prints its address")]
 
 use std::future::pending;

@@ -1,4 +1,5 @@
-//! A member whose store is built from the application's pool, and whose leader job saturates that pool.
+//! A member whose store is built from the application's pool, and whose leader job saturates that
+//! pool.
 //!
 //! The arguments are the member's name and the PostgreSQL URL.
 #![expect(clippy::print_stdout, reason = "prints its address")]

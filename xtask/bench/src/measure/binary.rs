@@ -1,4 +1,5 @@
-//! Build CPU, stripped size and memory of a service with probes and shutdown, compared with a hand-written axum endpoint.
+//! Build CPU, stripped size and memory of a service with probes and shutdown, compared with a
+//! hand-written axum endpoint.
 
 use std::fs;
 use std::process::Command;
@@ -66,7 +67,8 @@ pub(crate) fn run(table: &Table) -> Result<()> {
     Ok(())
 }
 
-/// Builds a new project. Returns the CPU time in seconds, and the size and the resident memory in MiB.
+/// Builds a new project. Returns the CPU time in seconds, and the size and the resident memory in
+/// MiB.
 fn measure(dependencies: &str, code: &str) -> Result<(f64, f64, f64)> {
     let directory = build::temporary_directory()?;
     let project = directory.path();

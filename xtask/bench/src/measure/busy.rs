@@ -1,4 +1,5 @@
-//! How long a probe on a new connection waits while handlers fill the runtime, compared with plain axum.
+//! How long a probe on a new connection waits while handlers fill the runtime, compared with plain
+//! axum.
 
 use std::net::SocketAddr;
 use std::process::Command;

@@ -1,5 +1,5 @@
-//! The duration of `cargo test` in a clean clone. The clone has what is committed, and the crates are
-//! downloaded before.
+//! The duration of `cargo test` in a clean clone. The clone has what is committed, and the crates
+//! are downloaded before.
 
 use std::process::Command;
 

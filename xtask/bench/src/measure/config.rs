@@ -1,4 +1,5 @@
-//! How soon a change of the configuration reaches 100 members, and what it and the audit log cost a quiet cluster.
+//! How soon a change of the configuration reaches 100 members, and what it and the audit log cost a
+//! quiet cluster.
 
 use std::net::SocketAddr;
 use std::thread::{scope, sleep};

@@ -1,4 +1,5 @@
-//! Three members on PostgreSQL, with the default timings. The cases run concurrently, each with a separate server.
+//! Three members on PostgreSQL, with the default timings. The cases run concurrently, each with a
+//! separate server.
 
 use std::path::Path;
 use std::thread::sleep;

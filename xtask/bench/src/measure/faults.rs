@@ -1,4 +1,5 @@
-//! Clusters whose leader or store fails. The cases mostly wait, so they run concurrently, each with separate servers.
+//! Clusters whose leader or store fails. The cases mostly wait, so they run concurrently, each with
+//! separate servers.
 
 use std::path::Path;
 use std::process::Command;

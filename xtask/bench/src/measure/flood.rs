@@ -1,4 +1,5 @@
-//! Probes a node while clients open connections as fast as they can, and send half a request on each.
+//! Probes a node while clients open connections as fast as they can, and send half a request on
+//! each.
 
 use std::collections::VecDeque;
 use std::io::Write;

@@ -1,4 +1,5 @@
-//! How often clusters of 5 lose their leader while the machine has twice the CPU load that it can carry.
+//! How often clusters of 5 lose their leader while the machine has twice the CPU load that it can
+//! carry.
 
 use std::hint::spin_loop;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,5 @@
-//! Compares a hand-written endpoint, healthkit and this toolkit. Each has its defaults and the same check of 2 ms.
+//! Compares a hand-written endpoint, healthkit and this toolkit. Each has its defaults and the same
+//! check of 2 ms.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -92,11 +93,12 @@ fn outages(table: &Table, program: &Path, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Breaks the database by a request to `fault`, and probes until the response is 503. Returns that time and the time of
-/// the slowest probe, in milliseconds. Both are infinite if a probe times out.
+/// Breaks the database by a request to `fault`, and probes until the response is 503. Returns that
+/// time and the time of the slowest probe, in milliseconds. Both are infinite if a probe times out.
 fn outage(service: &Server, fault: &str) -> Result<(f64, f64)> {
     let address = service.address;
-    // The outage begins right after a query. That is the worst moment for a check that runs at an interval.
+    // The outage begins right after a query. That is the worst moment for a check that runs at an
+    // interval.
     let before = queries(address)?;
     wait_for("a query", || {
         client::get(address, "/readyz").ok()?;

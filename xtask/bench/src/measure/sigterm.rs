@@ -1,4 +1,5 @@
-//! The time from SIGTERM until readiness fails, for a prober that sends one request after the other.
+//! The time from SIGTERM until readiness fails, for a prober that sends one request after the
+//! other.
 
 use anyhow::Result;
 use rustix::process::Signal;

@@ -1,4 +1,5 @@
-//! The lag of a slow PostgreSQL standby during a backfill, under the throttle and under the usual rule.
+//! The lag of a slow PostgreSQL standby during a backfill, under the throttle and under the usual
+//! rule.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! The traffic of a member in a small and in a large cluster: the TCP payload in both directions, including TLS.
+//! The traffic of a member in a small and in a large cluster: the TCP payload in both directions,
+//! including TLS.
 
 use std::path::Path;
 use std::thread::{scope, sleep};
@@ -14,9 +15,10 @@ use crate::server::free_address;
 use crate::table::Table;
 use crate::{build, postgres};
 
-/// Lease and interval are this many times their defaults. All polling is proportional to them, so rates can be converted
-/// to the default timings. While members join, each member reads the whole list in every interval: with 500 members that
-/// takes about 13 s of CPU time, which must fit into an interval.
+/// Lease and interval are this many times their defaults. All polling is proportional to them, so
+/// rates can be converted to the default timings. While members join, each member reads the whole
+/// list in every interval: with 500 members that takes about 13 s of CPU time, which must fit into
+/// an interval.
 const STORE_SLOWDOWN: u32 = 8;
 const PEER_SLOWDOWN: u32 = 3;
 /// An overloaded machine takes longer for each further member, and would not become quiet.
@@ -35,8 +37,8 @@ pub(crate) fn run(table: &Table) -> Result<()> {
     Ok(())
 }
 
-/// Measures both sizes at the same time. `traffic` returns the bytes per second of a whole cluster, at the default
-/// timings.
+/// Measures both sizes at the same time. `traffic` returns the bytes per second of a whole cluster,
+/// at the default timings.
 fn compare(
     table: &Table,
     figure: Figure,
@@ -71,7 +73,8 @@ fn store_traffic(program: &Path, size: u16) -> Result<f64> {
     let leader = cluster.wait_for_leader(0)?;
     sleep(cluster.interval * 5);
     let rate = meter.rate(cluster.interval * 9);
-    // A request to each member is expensive in a large cluster, so it waits until the members have finished joining.
+    // A request to each member is expensive in a large cluster, so it waits until the members have
+    // finished joining.
     let changes = cluster.changes_since(&leader)?;
     ensure!(
         changes < 1.0,

@@ -46,7 +46,8 @@ async fn endless_interim_responses_and_chunks_are_not_read_to_their_end() {
     let (closed, is_closed) = tokio::sync::watch::channel(false);
     let interim = raw::serve_http(move |mut stream, _| {
         while stream.write_all(b"HTTP/1.1 100 Continue\r\n\r\n").is_ok() {
-            // hyper yields only after 128 reads. Unoptimized, it needs a minute for as many full buffers.
+            // hyper yields only after 128 reads. Unoptimized, it needs a minute for as many full
+            // buffers.
             std::thread::sleep(std::time::Duration::from_millis(1));
         }
         closed.send_replace(true);

@@ -55,7 +55,8 @@ fn start_secure(
 fn start(server: impl Fn(&Path, u16) -> String + Send + 'static) -> Server {
     Server::start(move |directory, port| {
         let server = server(directory, port);
-        // A single process, so that one signal suspends the server. All files stay in its directory.
+        // A single process, so that one signal suspends the server. All files stay in its
+        // directory.
         let configuration = format!(
             "daemon off; master_process off; pid nginx.pid; error_log stderr;
              events {{ worker_connections 64; }}

@@ -59,7 +59,8 @@ async fn inside() {
     cpu.stop().await;
 }
 
-/// Spins for `busy` in each period, and runs the check after every eleven periods, until its state is as expected.
+/// Spins for `busy` in each period, and runs the check after every eleven periods, until its state
+/// is as expected.
 async fn work_until(
     cpu: &Monitored,
     busy: Duration,

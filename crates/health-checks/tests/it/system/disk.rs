@@ -312,8 +312,8 @@ mod mounted {
         });
     }
 
-    /// Mounts a file system that has no files without a name, and on which nothing can be created, like
-    /// an NFS export that became read-only. The numbers are those of `linux/fuse.h`.
+    /// Mounts a file system that has no files without a name, and on which nothing can be created,
+    /// like an NFS export that became read-only. The numbers are those of `linux/fuse.h`.
     fn mount_refusing(point: &Path) -> Result<(), String> {
         let device = File::options().read(true).write(true).open("/dev/fuse");
         let mut device = device.map_err(|error| format!("/dev/fuse: {error}"))?;

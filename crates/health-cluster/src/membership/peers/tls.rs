@@ -1,7 +1,7 @@
 //! Mutual TLS with self-signed certificates, pinned by their fingerprints.
 //!
-//! The handshake proves that the peer owns the key of its certificate. The fingerprint is compared before the stream
-//! is returned, so no data is exchanged with a stranger.
+//! The handshake proves that the peer owns the key of its certificate. The fingerprint is compared
+//! before the stream is returned, so no data is exchanged with a stranger.
 
 use std::io;
 use std::sync::Arc;
@@ -113,7 +113,8 @@ fn fingerprint(certificate: &CertificateDer<'_>) -> String {
     hex::encode(digest(&SHA256, certificate))
 }
 
-/// Verifies the signature of the handshake, and leaves the certificate to the comparison of its fingerprint.
+/// Verifies the signature of the handshake, and leaves the certificate to the comparison of its
+/// fingerprint.
 #[derive(Debug)]
 struct SignatureVerifier(WebPkiSupportedAlgorithms);
 

@@ -1,6 +1,7 @@
 //! What must hold after each step of a schedule.
 //!
-//! The oracle works from the schedule's model of the checks, and shares no code with `judge` or the aggregations.
+//! The oracle works from the schedule's model of the checks, and shares no code with `judge` or the
+//! aggregations.
 
 use crate::model::aggregation::Aggregation;
 use crate::model::group::Members;
@@ -21,7 +22,8 @@ struct Expected {
 
 impl Schedule {
     pub(super) fn check_invariants(&mut self) {
-        // Probes read the published verdicts until they expire, even if the engine has not run since.
+        // Probes read the published verdicts until they expire, even if the engine has not run
+        // since.
         if self.now < self.verdicts.valid_until {
             self.check_verdicts();
         }

@@ -1,4 +1,5 @@
-//! The expected state of a check, derived from what a schedule has done to it. It reads nothing from the engine.
+//! The expected state of a check, derived from what a schedule has done to it. It reads nothing
+//! from the engine.
 
 use std::time::Duration;
 
@@ -100,7 +101,8 @@ impl CheckModel {
         self.enabled && is_required && !self.has_passed
     }
 
-    /// The mean of the results in the history, to six decimals. For a reporter only its `current` status counts.
+    /// The mean of the results in the history, to six decimals. For a reporter only its `current`
+    /// status counts.
     pub(super) fn score(&self, current: Status) -> f64 {
         let millionths = |status: &Status| match status {
             Status::Healthy => 1_000_000,
@@ -172,7 +174,8 @@ impl CheckModel {
         self.renew(now);
     }
 
-    /// Adds a result that disagrees with `status`. A streak that reaches the threshold changes the status.
+    /// Adds a result that disagrees with `status`. A streak that reaches the threshold changes the
+    /// status.
     fn extend_streak(&mut self, status: Status, result: Status) {
         let is_worse = result > status;
         self.streak.retain(|other| (*other > status) == is_worse);

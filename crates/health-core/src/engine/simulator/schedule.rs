@@ -158,7 +158,8 @@ impl Schedule {
         result
     }
 
-    /// A run whose task is blocked counts as a timeout in each interval, and its result does not count any more.
+    /// A run whose task is blocked counts as a timeout in each interval, and its result does not
+    /// count any more.
     fn time_out_runs(&mut self) {
         for task in &mut self.tasks {
             let check = self.checks.get_mut(task.name);
@@ -276,7 +277,8 @@ impl Schedule {
                 self.add_check(name, spec, key, wake);
             }
         } else {
-            // A reporter has no thresholds, and its heartbeat also limits the wait for its first report.
+            // A reporter has no thresholds, and its heartbeat also limits the wait for its first
+            // report.
             spec.thresholds = Thresholds::default();
             spec.initial_delay = Duration::ZERO;
             spec.jitter = Duration::ZERO;

@@ -118,7 +118,8 @@ fn a_request_that_waits_for_a_busy_worker_is_not_lost_to_eviction() {
         close_deadline: LONG,
         ..no_timeouts()
     };
-    // This thread accepts. Only the worker polls for I/O and serves, so yielding does not wait for either.
+    // This thread accepts. Only the worker polls for I/O and serves, so yielding does not wait for
+    // either.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -235,7 +236,8 @@ fn a_dropped_handle_closes_and_a_detached_one_does_not() {
     assert_eq!(Client::connect(server.address).get("/").status, 200);
 }
 
-/// Runs alone, because a process that another test is starting keeps the listener open until its `exec`.
+/// Runs alone, because a process that another test is starting keeps the listener open until its
+/// `exec`.
 #[test]
 fn a_closed_port_can_be_bound_again_at_once() {
     let name = "server::tests::closing::a_closed_port_can_be_bound_again_at_once";

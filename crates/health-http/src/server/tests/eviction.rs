@@ -55,7 +55,8 @@ fn further_bytes_of_a_head_do_not_count_as_activity() {
     let mut slow = server.client();
     slow.send("GET / HTTP/1.1\r\n");
     let mut idle = idle_client(&server);
-    // The server may read two sockets in any order. By its second response it has read the slow client's first bytes.
+    // The server may read two sockets in any order. By its second response it has read the slow
+    // client's first bytes.
     assert_eq!(idle.get("/").status, 200);
     slow.send("host: test\r\n");
     let _new = idle_client(&server);

@@ -1,4 +1,5 @@
-//! An axum server that shuts down: event streams end, and clients with kept-alive connections leave.
+//! An axum server that shuts down: event streams end, and clients with kept-alive connections
+//! leave.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -222,7 +223,8 @@ async fn upgrades_and_tunnels_work_while_the_node_is_stopping() {
     }
 }
 
-/// Serves ten chunks with a pause before each, and stops intake after 5.5 s. Returns the number of chunks received.
+/// Serves ten chunks with a pause before each, and stops intake after 5.5 s. Returns the number of
+/// chunks received.
 async fn chunks_received(content_type: &'static str, chunk: &'static str, pause: u64) -> usize {
     let health = Health::new();
     let respond = async move || {

@@ -14,7 +14,8 @@ use super::{Reply, get};
 
 const SCHEMA: &str = include_str!("../../../../../docs/native.schema.json");
 
-/// Compares `document` with the schema of one kind of response. Objects that list their fields allow no others.
+/// Compares `document` with the schema of one kind of response. Objects that list their fields
+/// allow no others.
 fn validate(kind: &str, document: &Value) -> Result<(), String> {
     let mut schema: Value = serde_json::from_str(SCHEMA).unwrap();
     assert!(schema["$defs"][kind].is_object(), "{kind}");

@@ -1,5 +1,5 @@
-//! Hostile `Accept` and `format` on a real socket: each gets an answer in some format or is refused,
-//! and the next client is served.
+//! Hostile `Accept` and `format` on a real socket: each gets an answer in some format or is
+//! refused, and the next client is served.
 
 use health_core::Health;
 

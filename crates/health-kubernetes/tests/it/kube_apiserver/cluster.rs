@@ -69,7 +69,8 @@ async fn a_cluster_survives_a_frozen_and_a_restarted_server() {
     })
     .await;
     assert!(pod.health.verdict(Probe::Ready).passing);
-    // Dropped calls close their connections. The election and the heartbeats have one call each in flight.
+    // Dropped calls close their connections. The election and the heartbeats have one call each in
+    // flight.
     until_async("connections to close", || {
         connections(server.port) <= before + 2
     })

@@ -1,22 +1,25 @@
 //! The throttle's rule for one follower: a congestion window. Pure: time is an argument.
 //!
-//! The backlog may be as large as what the follower has applied in the last half limit. At that rate, an entry
-//! written now is applied within half the limit, and within the limit if the rate halves. While the follower keeps
-//! up, each applied batch makes room for two more, like TCP's slow start.
+//! The backlog may be as large as what the follower has applied in the last half limit. At that
+//! rate, an entry written now is applied within half the limit, and within the limit if the rate
+//! halves. While the follower keeps up, each applied batch makes room for two more, like TCP's slow
+//! start.
 //!
-//! The rule holds in two units. Batches are known between samples, so a fast writer cannot outrun the poller.
-//! Positions include other writers, and batches that become larger.
+//! The rule holds in two units. Batches are known between samples, so a fast writer cannot outrun
+//! the poller. Positions include other writers, and batches that become larger.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use health_core::integration::to_f64;
 
-/// The rate of a follower that has applied all batches is only a lower bound. Its window is larger by this factor.
+/// The rate of a follower that has applied all batches is only a lower bound. Its window is larger
+/// by this factor.
 const PROBE_GAIN: f64 = 1.25;
 /// A history has about this many points per limit.
 const RESOLUTION: u32 = 200;
-/// Up to this many batches in flight, the lag is the follower's own delay rather than a queue of batches.
+/// Up to this many batches in flight, the lag is the follower's own delay rather than a queue of
+/// batches.
 const FEW_BATCHES: f64 = 3.0;
 
 /// A sample whose lag is proven.
@@ -84,7 +87,8 @@ impl Window {
         }
         self.last = progress;
         self.written_batches.push(at, to_f64(written));
-        // Some servers report progress rarely. The next step then counts for the whole time since the previous one.
+        // Some servers report progress rarely. The next step then counts for the whole time since
+        // the previous one.
         if progress.behind > 0 && progress.applied == last.applied {
             return;
         }
@@ -107,7 +111,8 @@ impl Window {
         }
     }
 
-    /// How long the follower needs to apply and report a write that is not queued behind other batches.
+    /// How long the follower needs to apply and report a write that is not queued behind other
+    /// batches.
     pub(super) fn usual_delay(&self) -> Duration {
         self.delays[0].min(self.delays[1])
     }
@@ -120,7 +125,8 @@ impl Window {
             return false;
         }
         let backlog = to_f64(started) - self.written_batches.value_at(applied_until);
-        // A batch may be larger than the window. It starts shortly before the follower runs out of work.
+        // A batch may be larger than the window. It starts shortly before the follower runs out of
+        // work.
         let fits = backlog + 1.0 <= self.batches || backlog <= self.batches / 4.0;
         backlog <= 0.0 || (fits && to_f64(self.last.behind) <= self.positions)
     }

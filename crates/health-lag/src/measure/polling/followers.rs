@@ -206,7 +206,8 @@ impl PolledFollowers {
             self.report_shortage(state);
         }
         self.remove_unlisted(&named);
-        // A new history starts before the followers are measured, because a new follower does not end a recent one.
+        // A new history starts before the followers are measured, because a new follower does not
+        // end a recent one.
         if let Some((position, epoch)) = readings.leader
             && let Some((last_position, last_epoch)) = state.leader_position.zip(state.epoch)
             && (epoch != last_epoch || position < last_position)
@@ -231,7 +232,8 @@ impl PolledFollowers {
         }
     }
 
-    /// Logs the connections that have ended. Returns whether the follower of one has a critical alert.
+    /// Logs the connections that have ended. Returns whether the follower of one has a critical
+    /// alert.
     fn record_departures(&mut self, named: &ByName) -> bool {
         let mut is_critical = false;
         for (name, known) in &self.known {
@@ -292,8 +294,8 @@ impl PolledFollowers {
         known.collect()
     }
 
-    /// The error of a poll, as the status and the alert of `follower` show it. A source of several followers queries only
-    /// their leader, so the message names that server.
+    /// The error of a poll, as the status and the alert of `follower` show it. A source of several
+    /// followers queries only their leader, so the message names that server.
     fn error_for(&self, error: &SourceError, follower: &str) -> SourceError {
         if self.single.is_some() {
             return error.clone();
@@ -302,8 +304,8 @@ impl PolledFollowers {
         SourceError::new(format!("{leader}, the primary of {follower}: {error}"))
     }
 
-    /// Records in `state` whether followers are missing, and updates the alert. They may be missing for as long as a
-    /// follower may be without samples.
+    /// Records in `state` whether followers are missing, and updates the alert. They may be missing
+    /// for as long as a follower may be without samples.
     pub(super) fn report_shortage(&mut self, state: &mut PollState) {
         const KIND: AlertKind = AlertKind::TooFewFollowers;
         let now = self.monitor.now();
@@ -330,7 +332,8 @@ impl PolledFollowers {
         }
     }
 
-    /// Updates the alert for a source that has failed since its last success, or else since `first_poll`.
+    /// Updates the alert for a source that has failed since its last success, or else since
+    /// `first_poll`.
     pub(super) fn report_outage(&mut self, state: &PollState, first_poll: Duration) {
         const KIND: AlertKind = AlertKind::NoData;
         let now = self.monitor.now();
@@ -338,7 +341,8 @@ impl PolledFollowers {
         let silence = now.saturating_sub(state.succeeded_at.unwrap_or(first_poll));
         let is_due = self.known.is_empty() && silence >= state.tolerance;
         let error = state.error.as_ref().filter(|_| is_due);
-        // A leader that returns without its followers has not recovered. The alert lasts until that one fires.
+        // A leader that returns without its followers has not recovered. The alert lasts until that
+        // one fires.
         let is_short = self.headcount.missing() > 0;
         let is_held =
             is_short && self.outage_alert.is_critical() && !self.shortage_alert.is_critical();

@@ -37,7 +37,8 @@ impl Headcount {
         self.left.remove(name);
     }
 
-    /// Records the number of listed followers. The `excused` ones are absent, but no reason for this alert.
+    /// Records the number of listed followers. The `excused` ones are absent, but no reason for
+    /// this alert.
     pub(super) fn count(&mut self, listed: usize, excused: usize, now: Duration) {
         self.listed = listed;
         if listed.saturating_add(excused) < self.required {
@@ -60,8 +61,9 @@ impl Headcount {
         self.short_since.map_or(0, |_| self.required - self.listed)
     }
 
-    /// The status of the check and its message, if followers are missing. A number that was never met is no
-    /// short absence, so a new process agrees at once with one that has seen the followers leave long ago.
+    /// The status of the check and its message, if followers are missing. A number that was never
+    /// met is no short absence, so a new process agrees at once with one that has seen the
+    /// followers leave long ago.
     pub(super) fn shortage(&self, now: Duration, tolerance: Duration) -> Option<(Status, String)> {
         self.short_since?;
         let status = if self.was_met && self.alert_level(now, tolerance).is_none() {

@@ -8,8 +8,8 @@ use crate::connection::TextRow;
 use crate::lag::partial_record::may_be_partial;
 use crate::lag::{duration, number, position, text, unexpected_answer};
 
-/// Selects two rows. The applied position is read first, so that it cannot exceed the received one. Columns that
-/// not every version has are read as JSON.
+/// Selects two rows. The applied position is read first, so that it cannot exceed the received one.
+/// Columns that not every version has are read as JSON.
 pub(super) const SQL: &str = "SELECT pg_catalog.pg_last_wal_replay_lsn(), \
     CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_is_wal_replay_paused() END, \
     (SELECT wait_event FROM pg_catalog.pg_stat_activity WHERE backend_type = 'startup'), \
@@ -22,7 +22,8 @@ pub(super) const SQL: &str = "SELECT pg_catalog.pg_last_wal_replay_lsn(), \
     extract(epoch FROM w.last_msg_receipt_time - w.last_msg_send_time)::float8 \
     FROM (SELECT) one LEFT JOIN pg_catalog.pg_stat_wal_receiver w ON true";
 
-/// A link that has carried no new position for this time is idle, and its last delay no longer counts.
+/// A link that has carried no new position for this time is idle, and its last delay no longer
+/// counts.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
 const NOT_CONNECTED: &str = "the standby is not connected to its primary";
@@ -39,7 +40,8 @@ pub(super) struct StandbyState<'a> {
     wait_event: &'a str,
     /// Why the standby receives nothing.
     link_error: Option<String>,
-    /// The last position that the upstream server has announced, and how long ago it sent that message.
+    /// The last position that the upstream server has announced, and how long ago it sent that
+    /// message.
     announced: u64,
     announced_age: Duration,
     /// How long the last message was under way.

@@ -1,4 +1,5 @@
-//! Runs the actix-web code of `docs/recipes/actix-websockets.md` and `docs/recipes/health-handler.md`.
+//! Runs the actix-web code of `docs/recipes/actix-websockets.md` and
+//! `docs/recipes/health-handler.md`.
 
 use actix_cors::Cors;
 use actix_web::http::header::ACCESS_CONTROL_ALLOW_ORIGIN;

@@ -1,4 +1,5 @@
-//! What follows a round that fails or kills its process. The replicas are processes of `faulty_job`.
+//! What follows a round that fails or kills its process. The replicas are processes of
+//! `faulty_job`.
 
 use std::net::{Ipv4Addr, TcpStream};
 use std::process::Command;

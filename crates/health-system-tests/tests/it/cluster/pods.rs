@@ -1,4 +1,5 @@
-//! Runs the program of the budget guide as in pods: each replica has a network namespace, an address and a host name.
+//! Runs the program of the budget guide as in pods: each replica has a network namespace, an
+//! address and a host name.
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -58,7 +59,8 @@ pub(super) struct Pod {
 }
 
 impl Pod {
-    /// Starts a replica in the namespace with this `number`. `url` names a database on the test's loopback interface.
+    /// Starts a replica in the namespace with this `number`. `url` names a database on the test's
+    /// loopback interface.
     pub(super) async fn start(number: u8, url: &str) -> Self {
         let mut url = url::Url::parse(url).unwrap();
         let database = url.port().unwrap();

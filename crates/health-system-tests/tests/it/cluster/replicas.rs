@@ -115,7 +115,8 @@ pub(crate) fn are_ready(replicas: &[Replica]) -> Vec<bool> {
 }
 
 impl Replica {
-    /// The leader that it knows, and the epoch. Whatever happens to the cluster, its replicas are ready.
+    /// The leader that it knows, and the epoch. Whatever happens to the cluster, its replicas are
+    /// ready.
     fn leader(&self) -> Option<(String, u64)> {
         assert_eq!(self.get("/ready").0, 200, "{}", self.id);
         let state: Value = serde_json::from_str(&self.get("/health/cluster").1).unwrap();

@@ -14,7 +14,8 @@ use tokio::time::sleep;
 /// Longer than the default, because each interval of an outage costs real TLS handshakes.
 const INTERVAL: Duration = Duration::from_secs(10);
 const RESTART_AFTER: Duration = Duration::from_mins(2);
-/// Paused time jumps to the next timer while a socket waits. Short steps keep queries of peers from timing out.
+/// Paused time jumps to the next timer while a socket waits. Short steps keep queries of peers from
+/// timing out.
 const STEP: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
@@ -171,7 +172,8 @@ async fn survive_a_long_outage(is_store_down: bool) {
         service.set_passing([false; 3]);
         service.store.is_down.store(is_store_down, Relaxed);
         assert_eq!(service.run(1).await, [minutes == 0, true, true], "{case}");
-        // Longer than every expiry. The check has never passed in a restarted process, which therefore stays unready.
+        // Longer than every expiry. The check has never passed in a restarted process, which
+        // therefore stays unready.
         assert_eq!(service.run(30).await, [!restarts, true, true], "{case}");
 
         service.set_passing([true; 3]);

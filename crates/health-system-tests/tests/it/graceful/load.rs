@@ -90,8 +90,8 @@ fn loses_no_request(service: Node) {
     assert_eq!(status.code(), Some(0));
 }
 
-/// Clients send requests to `/`, whose answer ends in `body`, until readiness has failed twice. Each
-/// request must be answered.
+/// Clients send requests to `/`, whose answer ends in `body`, until readiness has failed twice.
+/// Each request must be answered.
 fn stop_under_load(address: &str, body: &str, ready: impl Fn() -> u16, stop: impl FnOnce()) {
     let (left, done) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {

@@ -1,4 +1,5 @@
-//! The table of platforms in the guide: with its settings, a service flushes its work before SIGKILL.
+//! The table of platforms in the guide: with its settings, a service flushes its work before
+//! SIGKILL.
 #![allow(
     clippy::disallowed_methods,
     reason = "a platform waits for a fixed time"

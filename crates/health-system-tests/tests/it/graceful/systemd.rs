@@ -66,7 +66,8 @@ fn a_full_socket_does_not_delay_the_shutdown() {
     assert_eq!(end.code, Some(0), "{end:?}");
 }
 
-/// By systemd.service(5) one message is enough if the service ends by then, which its deadline ensures.
+/// By systemd.service(5) one message is enough if the service ends by then, which its deadline
+/// ensures.
 #[test]
 fn the_timeout_of_systemd_is_extended_once() {
     let directory = Directory::new("extend-timeout");

@@ -35,7 +35,8 @@ fn the_header_has_the_horizons() {
     );
 }
 
-/// The follower stops for 60 s, and is 6,000 entries behind. Then it catches up by 200 entries per second.
+/// The follower stops for 60 s, and is 6,000 entries behind. Then it catches up by 200 entries per
+/// second.
 #[test]
 fn a_follower_that_catches_up_has_a_catch_up_time() {
     let rows = good(
@@ -113,8 +114,8 @@ fn conditions_and_alerts_are_joined() {
     }
 }
 
-/// The lag grows for 150 s and shrinks for 150 s, with noise. While the pace does not change, the intervals
-/// contain the lag.
+/// The lag grows for 150 s and shrinks for 150 s, with noise. While the pace does not change, the
+/// intervals contain the lag.
 #[test]
 fn nine_of_ten_intervals_contain_the_lag() {
     let mut random = fastrand::Rng::with_seed(3);

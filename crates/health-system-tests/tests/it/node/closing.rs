@@ -83,8 +83,9 @@ fn on_one_connection(node: &Node, answered: &AtomicU64) {
     }
 }
 
-/// Sends requests until the port is closed. A connection that began before SIGTERM is answered. The system
-/// resets one that is accepted between the last `accept` of the server and the close of the listener.
+/// Sends requests until the port is closed. A connection that began before SIGTERM is answered. The
+/// system resets one that is accepted between the last `accept` of the server and the close of the
+/// listener.
 fn on_new_connections(node: &Node, answered: &AtomicU64, stopping: &AtomicBool) {
     loop {
         let late = stopping.load(Ordering::SeqCst);

@@ -31,7 +31,8 @@ async fn start(name: &'static str, store: MemoryStore, delay_ms: Arc<AtomicU64>)
 
     let handler = move || async move {
         let delay = Duration::from_millis(delay_ms.load(Ordering::Relaxed));
-        // Even a sleep of zero waits for the timer. On a busy machine that would make all members slow.
+        // Even a sleep of zero waits for the timer. On a busy machine that would make all members
+        // slow.
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }

@@ -1,4 +1,5 @@
-//! The rules of alerts and their tests: each alert has a test in which it fires and one in which it does not.
+//! The rules of alerts and their tests: each alert has a test in which it fires and one in which it
+//! does not.
 
 use serde::Deserialize;
 use serde_json::Value;

@@ -1,4 +1,5 @@
-//! Runs the blocks of `docs/cluster.md` and `docs/cluster-operations.md`. Only addresses and times are replaced.
+//! Runs the blocks of `docs/cluster.md` and `docs/cluster-operations.md`. Only addresses and times
+//! are replaced.
 
 use std::collections::BTreeSet;
 use std::net::TcpStream;
@@ -106,7 +107,8 @@ impl Drop for Members {
     }
 }
 
-/// A shell that stops at the first failure, and finds the `health` program. `cargo test --workspace` builds it.
+/// A shell that stops at the first failure, and finds the `health` program.
+/// `cargo test --workspace` builds it.
 fn shell(directory: &Directory, script: &str) -> Command {
     let node = binary("cluster_node");
     let programs = node.ancestors().nth(2).unwrap().display();

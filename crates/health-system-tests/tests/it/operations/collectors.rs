@@ -54,7 +54,8 @@ fn lag(health: &Health) -> (LagMonitor, String) {
     (monitor, longest)
 }
 
-/// Starts a server with all metrics during a shutdown. Returns its address, and the name of a follower.
+/// Starts a server with all metrics during a shutdown. Returns its address, and the name of a
+/// follower.
 fn serve(runtime: &Runtime) -> (String, String) {
     let _context = runtime.enter();
     let health = Health::builder().node_id(HOSTILE).version(HOSTILE).build();

@@ -1,4 +1,5 @@
-//! The dashboard: its queries run in a Prometheus that scrapes a node, and its fields match Grafana's types.
+//! The dashboard: its queries run in a Prometheus that scrapes a node, and its fields match
+//! Grafana's types.
 
 use serde_json::Value;
 
@@ -124,8 +125,8 @@ fn units_are_those_of_the_metrics() {
     }
 }
 
-/// The types drop unknown fields, so the output must equal the input. They are those of Grafana 10.1, and accept
-/// any text as a unit, a colour or an option of a transformation.
+/// The types drop unknown fields, so the output must equal the input. They are those of Grafana
+/// 10.1, and accept any text as a unit, a colour or an option of a transformation.
 #[test]
 fn grafana_knows_every_field() {
     let python = tool("python3").display().to_string();

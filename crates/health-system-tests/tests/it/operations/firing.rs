@@ -1,5 +1,5 @@
-//! Alerts use metrics that nodes have, and fire and resolve in a running Prometheus. `alerts.test.yml` tests when
-//! each one fires.
+//! Alerts use metrics that nodes have, and fire and resolve in a running Prometheus.
+//! `alerts.test.yml` tests when each one fires.
 
 use health_checks::system::MemoryCheck;
 use health_cluster::Incident;
@@ -40,8 +40,8 @@ fn alternatives(selector: &str) -> Vec<String> {
         .collect()
 }
 
-/// The selector without the status of a check, because only the current status has a series. The statuses must
-/// be valid.
+/// The selector without the status of a check, because only the current status has a series. The
+/// statuses must be valid.
 fn any_status(selector: &str) -> String {
     match selector.split_once("status=") {
         Some((before, after)) if before.starts_with("health_check_status{") => {

@@ -1,4 +1,5 @@
-//! Every prober notices a shutdown within the drain delay, and no supervisor kills the process early.
+//! Every prober notices a shutdown within the drain delay, and no supervisor kills the process
+//! early.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The page passes axe's accessibility rules: light and dark, on a desktop and on a phone, in each state.
+//! The page passes axe's accessibility rules: light and dark, on a desktop and on a phone, in each
+//! state.
 
 use health_http::Token;
 

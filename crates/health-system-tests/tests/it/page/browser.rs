@@ -53,8 +53,8 @@ struct Driver {
 }
 
 impl Driver {
-    /// Starts chromedriver. It needs the same port on `127.0.0.1` and `::1`, and exits if one of them is in
-    /// use, so the start is repeated.
+    /// Starts chromedriver. It needs the same port on `127.0.0.1` and `::1`, and exits if one of
+    /// them is in use, so the start is repeated.
     fn start() -> Self {
         let mut attempts = (0..10).filter_map(|_| Self::try_start());
         attempts

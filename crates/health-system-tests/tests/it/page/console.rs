@@ -94,7 +94,8 @@ fn the_console_stays_empty_in_every_state() {
     let token = Token::new("Zm9vYmFy0123456789").unwrap();
     let guarded = Served::new(|service| service.require_token(token));
     let start = |listen: &str, rest: &[&str]| {
-        // On a busy machine, a thousand runs a second fill the node's runtime, and the page's requests time out.
+        // On a busy machine, a thousand runs a second fill the node's runtime, and the page's
+        // requests time out.
         let arguments = ["--listen", listen, "--checks", "1000", "--interval", "1h"];
         Node::start_as(&[&arguments[..], rest].concat())
     };

@@ -11,7 +11,8 @@ use crate::process::{Directory, Node};
 /// Numbers the controls, and returns their count.
 const NUMBER: &str = "(() => { const all = [...document.querySelectorAll('a[href], button, input, summary, [tabindex=\"0\"]')]\
     .filter((it) => it.checkVisibility()); all.forEach((it, i) => { it.dataset.stop = i; }); return all.length; })()";
-/// The control that has the focus, and whether that is visible: it has an outline and is in the window.
+/// The control that has the focus, and whether that is visible: it has an outline and is in the
+/// window.
 const STOP: &str = "(() => { const it = document.activeElement, style = getComputedStyle(it), box = it.getBoundingClientRect(); \
     return [it.dataset.stop ?? null, it.matches(':focus-visible') && style.outlineStyle !== 'none' && parseFloat(style.outlineWidth) >= 2 \
     && box.width > 4 && box.bottom > 0 && box.top < innerHeight, it.outerHTML.slice(0, 80)]; })()";
@@ -64,7 +65,8 @@ fn tab_reaches_every_control() {
                 .until("document.querySelector('#sections .chart')")
                 .await;
             let stops = tab_through(browser).await;
-            // The skip link, the lag, the search, two filters, two groups with nine rows, the timeline.
+            // The skip link, the lag, the search, two filters, two groups with nine rows, the
+            // timeline.
             assert!(stops >= 14, "{stops}");
         }
         // The skip link leads to the checks.

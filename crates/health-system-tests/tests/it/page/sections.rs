@@ -248,7 +248,8 @@ fn a_growing_lag_shows_when_it_will_be_critical() {
             .until(&format!("/^[0-9.]+ (s|min)$/.test({cell})"))
             .await;
 
-        // A column on a desktop; on a phone the name is beside the value. The message does not repeat it.
+        // A column on a desktop; on a phone the name is beside the value. The message does not
+        // repeat it.
         let head = browser.text("#sections thead").await;
         assert!(head.contains("critical in"), "{head}");
         let message = browser.text("#sections tbody").await;

@@ -1,4 +1,5 @@
-//! The traffic and the event of each row. A scenario returns `None` if the machine does not permit it.
+//! The traffic and the event of each row. A scenario returns `None` if the machine does not permit
+//! it.
 #![allow(clippy::unnecessary_wraps, reason = "all scenarios have the same type")]
 
 use std::thread::sleep;
@@ -116,7 +117,8 @@ pub(super) fn stopped_database(launcher: &Launcher) -> Traffic {
     one_request(service, "GET /page")
 }
 
-/// The jobs fill the second queue of the chain, and the outage outlasts the workers' timeout of 60 s.
+/// The jobs fill the second queue of the chain, and the outage outlasts the workers' timeout of
+/// 60 s.
 pub(super) fn outage_behind_a_chain(launcher: &Launcher) -> Traffic {
     let database = block_on(postgres::start());
     let mut service = launcher

@@ -71,7 +71,8 @@ impl Launcher {
                 .env("DATABASE_URL", postgres::address("app", database_port))
                 // As in a container with at most one core.
                 .env("TOKIO_WORKER_THREADS", "1")
-                // While all rows start at once, a panic's backtrace can block that thread for seconds.
+                // While all rows start at once, a panic's backtrace can block that thread for
+                // seconds.
                 .env("RUST_BACKTRACE", "0")
                 .envs(part.map(|part| ("PART", part)))
                 .envs((self.setup == Setup::ByHand).then_some(("BY_HAND", "1"))),
@@ -174,7 +175,8 @@ impl Service {
         send(&self.address, request).is_some_and(is_complete)
     }
 
-    /// Lets several clients each send `rounds` requests on one connection. Returns the number of complete responses.
+    /// Lets several clients each send `rounds` requests on one connection. Returns the number of
+    /// complete responses.
     pub(super) fn load(&self, request: &str, clients: usize, rounds: usize) -> usize {
         let address = &self.address;
         let client = || {

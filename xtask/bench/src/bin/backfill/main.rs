@@ -1,7 +1,8 @@
 //! `backfill PRIMARY STANDBY LINK PLOT`: fills a table under the usual rule and under the throttle.
 //!
-//! The standby replicates through a slow link, which this program serves at `LINK`. The writers are paced, so that the
-//! results do not depend on the speed of the machine. Prints a line of JSON for each scenario.
+//! The standby replicates through a slow link, which this program serves at `LINK`. The writers are
+//! paced, so that the results do not depend on the speed of the machine. Prints a line of JSON for
+//! each scenario.
 #![allow(clippy::print_stdout, reason = "prints its results")]
 #![allow(clippy::disallowed_methods, reason = "measures real time")]
 #![allow(clippy::cast_precision_loss, reason = "far below 2^52")]
@@ -156,8 +157,8 @@ impl Servers {
         }
     }
 
-    /// Sets the bandwidth, and measures the lag without the monitor: the age of the oldest commit that a query on the
-    /// standby does not see.
+    /// Sets the bandwidth, and measures the lag without the monitor: the age of the oldest commit
+    /// that a query on the standby does not see.
     async fn observe(
         &self,
         scenario: &Scenario,
