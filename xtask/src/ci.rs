@@ -23,6 +23,9 @@ pub(crate) struct Options {
     /// Run only these steps
     #[arg(value_parser = PossibleValuesParser::new(STEPS.iter().map(|step| step.name)))]
     steps: Vec<String>,
+    /// Print no summary, because these steps are only a part of another run
+    #[arg(long, hide = true)]
+    no_summary: bool,
 }
 
 /// A step of CI.
@@ -74,12 +77,17 @@ fn select(names: &[String]) -> Vec<&'static Step> {
 pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
     let steps = select(&options.steps);
     let start = clock::now();
-    if steps.len() == STEPS.len() {
-        run_all(sh)?;
+    let result = if steps.len() == STEPS.len() {
+        run_all(sh)
     } else {
-        steps.iter().try_for_each(|step| run_step(sh, step))?;
+        steps.iter().try_for_each(|step| run_step(sh, step))
+    };
+    if options.no_summary {
+        return result;
     }
+
     let time = clock::display(start.elapsed());
+    result.inspect_err(|_| println!("\n== CI failed after {time}"))?;
     println!("\n== {} steps ok after {time}", steps.len());
     if steps.iter().any(|step| step.name == "test") && !api_server::is_available(sh) {
         println!("{}", api_server::NOT_RUN);
@@ -95,7 +103,7 @@ fn run_all(sh: &Shell) -> Result<()> {
     while let Some(step) = steps.next_if(is_foreground) {
         run_step(sh, step)?;
     }
-    let command = cmd!(sh, "nice -n 19 cargo xtask ci {BACKGROUND...}");
+    let command = cmd!(sh, "nice -n 19 cargo xtask ci --no-summary {BACKGROUND...}");
     let log = workspace::target(sh)?.join("background.log");
     println!("\n$ {command} > {} 2>&1 &", log.display());
     let file = File::create(&log)?;
