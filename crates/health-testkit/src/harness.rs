@@ -1,7 +1,7 @@
 //! Runs a check in a node of its own, waits for conditions, and counts leaks.
 
 use std::collections::HashSet;
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
@@ -143,7 +143,9 @@ pub fn until(what: &str, holds: impl FnMut() -> bool) {
 /// Waits until a port refuses connections. A dropped listener may not be closed at once: a process
 /// that another test is starting keeps it open until its `exec`.
 pub fn until_closed(address: SocketAddr) {
-    until("a closed port", || TcpStream::connect(address).is_err());
+    until("a closed port", || {
+        TcpStream::connect(address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+    });
 }
 
 /// Like [`until`], with another limit.

@@ -18,7 +18,7 @@ pub(super) type Traffic = Option<(Service, usize)>;
 pub(super) fn late_request(launcher: &Launcher) -> Traffic {
     let service = launcher.start();
     service.signal("TERM");
-    until("the shutdown", || !service.is_ready());
+    service.wait_for_shutdown();
     one_request(service, "GET /page")
 }
 

@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use health_testkit::cgroup::Cgroup;
-use health_testkit::harness::WAIT_LIMIT;
+use health_testkit::harness::{WAIT_LIMIT, until_closed};
 use health_testkit::postgres;
 use health_testkit::server::{Server, free_port};
 
@@ -108,8 +108,19 @@ impl Service {
         self.with_probes()
     }
 
-    pub(super) fn is_ready(&self) -> bool {
+    fn is_ready(&self) -> bool {
         probe(&self.address) == Some(ProbeResponse::Ready)
+    }
+
+    /// Waits until our service fails its readiness because it is stopping, or until the twin has
+    /// closed its port. Plain axum can drop one connection and still answer the next.
+    pub(super) fn wait_for_shutdown(&self) {
+        match self.setup {
+            Setup::Toolkit => until("the shutdown", || {
+                probe(&self.address) == Some(ProbeResponse::Stopping)
+            }),
+            Setup::ByHand => until_closed(self.address.parse().unwrap()),
+        }
     }
 
     /// Probes our service from now on.
