@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Mutex;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
@@ -149,6 +149,18 @@ impl Server {
         let ids = children.split_ascii_whitespace();
         ids.map(|id| Pid::from_raw(id.parse().unwrap()).unwrap())
             .collect()
+    }
+}
+
+/// Sends a signal by its name, with the shell's `kill` builtin. After `STOP` it waits until the
+/// process has stopped, because its threads can run on for a while on a busy machine.
+pub fn signal(child: &Child, name: &str) {
+    let kill = format!("kill -{name} {}", child.id());
+    let status = Command::new("sh").args(["-c", &kill]).status().unwrap();
+    assert!(status.success(), "{kill}");
+    if name == "STOP" {
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(Pid::from_child(child)), options).unwrap();
     }
 }
 

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 pub(crate) use health_testkit::harness::until;
 use health_testkit::server::Server;
-use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+pub(crate) use health_testkit::server::signal;
 
 /// Long enough for the slowest machine; only a failing test reaches it.
 const TIMEOUT: Duration = Duration::from_mins(1);
@@ -128,18 +128,6 @@ impl Drop for Node {
         // It may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
-    }
-}
-
-/// Sends a signal by its name, with the shell's `kill` builtin. After `STOP` it waits until the
-/// process has stopped, because its threads can run on for a while on a busy machine.
-pub(crate) fn signal(child: &Child, name: &str) {
-    let kill = format!("kill -{name} {}", child.id());
-    let status = Command::new("sh").args(["-c", &kill]).status().unwrap();
-    assert!(status.success(), "{kill}");
-    if name == "STOP" {
-        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-        waitid(WaitId::Pid(Pid::from_child(child)), options).unwrap();
     }
 }
 

@@ -3,13 +3,14 @@
 
 use std::io::{BufRead, BufReader, Read};
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use health_core::{CheckExt, Health, Outcome, Reporter, ReporterSpec, blocking_fn, check_fn};
 use health_testkit::harness::until;
+use health_testkit::server::signal;
 
 use super::node::{Placement, runtime, serve};
 use super::process;
@@ -96,15 +97,13 @@ fn a_suspended_process_stays_alive_and_becomes_ready_again() {
     assert_eq!(reply.status, 200, "sent during the suspension: {reply:?}");
     // Liveness also passes until the application has run for a while.
     let end = before + 10;
-    loop {
+    until("ten more runs of a check", || {
         let reply = keep_alive.get("/live");
         assert_eq!(reply.status, 200, "{reply:?}");
         let reply = get(address, "/live");
         assert_eq!(reply.status, 200, "a new connection: {reply:?}");
-        if beats(&mut keep_alive) >= end {
-            break;
-        }
-    }
+        beats(&mut keep_alive) >= end
+    });
     until("a ready node", || get(address, "/ready").status == 200);
     drop(child.stdin.take());
     let mut rest = String::new();
@@ -119,11 +118,4 @@ fn address(stdout: &mut impl BufRead) -> SocketAddr {
         }
     }
     panic!("the node names no address");
-}
-
-/// Uses the `kill` of the shell.
-fn signal(child: &Child, name: &str) {
-    let kill = format!("kill -{name} {}", child.id());
-    let status = Command::new("sh").args(["-c", &kill]).status().unwrap();
-    assert!(status.success(), "{kill}");
 }
