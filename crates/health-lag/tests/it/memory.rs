@@ -83,7 +83,7 @@ fn followers_that_are_unregistered_leave_nothing_behind() {
     let come_and_go = |round: u32| {
         let mut followers = Vec::new();
         register(&monitor, &mut followers, |number| {
-            format!("leader-{number}")
+            format!("leader-{round}-{number}")
         });
         push(
             &followers,
