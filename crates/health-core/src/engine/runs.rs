@@ -199,6 +199,7 @@ impl Engine {
         if !self.node.is_started || self.node.lifecycle == Lifecycle::Stopped {
             return Err(Error::NotRunning(name.to_owned()));
         }
+
         let schedule = &mut entry.schedule;
         if schedule.waiting.len() == schedule.waiting.capacity() {
             // Removes callers that no longer wait. Otherwise they would accumulate while a check
@@ -207,12 +208,14 @@ impl Engine {
         }
         let (sender, receiver) = oneshot::channel();
         schedule.waiting.push(sender);
+
         // An abandoned run gives no result, so another one follows it.
         let in_progress = schedule.run.is_some_and(|run| !run.is_abandoned);
         if !in_progress && !schedule.is_requested {
             schedule.is_requested = true;
             self.effects.push(Effect::Wake(Arc::clone(&schedule.wake)));
         }
+
         Ok(Some(NextResult {
             receiver,
             timeout: entry.spec.timeout.saturating_add(Duration::from_secs(1)),

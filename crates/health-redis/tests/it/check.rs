@@ -96,12 +96,14 @@ async fn a_server_that_loads_its_data_is_unhealthy_until_it_has() {
     let () = execute(&mut other, "SAVE").await;
     let check = connect(&server).thresholds(1, 1);
     let monitored = Monitored::start(check.timeout(Duration::from_secs(9)));
+
     server.kill();
     server.restart();
     let state = monitored
         .run_until("the loading", |state| state.message().contains("loading"))
         .await;
     assert_unhealthy(&state, &format!("LOADING: {} is loading", crate::product()));
+
     let () = execute(
         &mut connection(&server).await,
         "CONFIG SET key-load-delay 0",

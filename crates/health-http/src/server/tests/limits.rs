@@ -154,6 +154,7 @@ fn a_thousand_bad_connections_are_all_gone_after_their_limit() {
         connections: 2000,
         ..no_timeouts()
     });
+
     let clients: Vec<_> = (0..1000)
         .map(|n| {
             let mut client = server.client();
@@ -170,12 +171,14 @@ fn a_thousand_bad_connections_are_all_gone_after_their_limit() {
         server.handle.shared.open_connections() == 0
     });
     assert_eq!(server.handle.shared.counts().timed_out_header, 1000);
+
     // On a slow machine, the first request after the flood can itself exceed the short header
     // timeout.
     until("a served request", || {
         let reply = server.client().try_get("/");
         reply.is_some_and(|reply| reply.status == 200)
     });
+
     drop(clients);
     server.close();
 }
