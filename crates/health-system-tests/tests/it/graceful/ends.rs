@@ -9,8 +9,8 @@ const NO_DELAY: [&str; 2] = ["--drain-delay", "0"];
 
 #[test]
 fn sigterm_ends_it_with_0_and_one_log_line() {
-    let service = Graceful::start(&NO_DELAY);
-    service.wait_until_ready();
+    let mut service = Graceful::start(&NO_DELAY);
+    service.until_logged("became ready");
 
     service.signal("TERM");
     let end = service.end();
@@ -125,7 +125,7 @@ fn blocked_output_does_not_delay_the_shutdown() {
             124,
         ),
     ] {
-        let service = Graceful::start(arguments);
+        let mut service = Graceful::start(arguments);
         service.wait_until_ready();
         service.fill_its_pipes(&[1, 2]);
         service.signal("TERM");
@@ -158,7 +158,7 @@ fn the_report_is_written_even_with_a_blocked_log() {
         ["--panic", "queue"],
         ["--panic", "pool"],
     ] {
-        let service = Graceful::start(&[&flags[..], &times].concat());
+        let mut service = Graceful::start(&[&flags[..], &times].concat());
         service.wait_until_ready();
         service.fill_its_pipes(&[2]);
 
@@ -176,13 +176,15 @@ fn the_report_is_written_even_with_a_blocked_log() {
         );
     }
 
-    let arguments = [&times[..], &["--panic-after", "1s"]].concat();
-    let service = Graceful::start(&arguments);
+    let arguments = [&times[..], &["--panic-on-hangup"]].concat();
+    let mut service = Graceful::start(&arguments);
     service.wait_until_ready();
     service.fill_its_pipes(&[2]);
+
+    service.signal("HUP");
     let (code, report) = service.end_without_log();
     assert_eq!(code, Some(71), "{report}");
-    assert!(report.contains("injected by --panic-after"), "{report}");
+    assert!(report.contains("injected by --panic-on-hangup"), "{report}");
 }
 
 #[test]
@@ -218,11 +220,15 @@ fn the_overall_deadline_ends_with_124() {
 
 #[test]
 fn a_panic_in_a_task_begins_a_shutdown() {
-    let end = Graceful::start(&[&["--panic-after", "100ms"][..], &NO_DELAY].concat()).end();
+    let service = Graceful::start(&[&["--panic-on-hangup"][..], &NO_DELAY].concat());
+    service.wait_until_ready();
+
+    service.signal("HUP");
+    let end = service.end();
     assert_eq!(end.code, Some(71), "{end:?}");
     assert!(end.report.contains(r#""kind":"panic""#), "{end:?}");
     assert!(
-        end.log.contains("injected by --panic-after"),
+        end.log.contains("injected by --panic-on-hangup"),
         "the previous hook ran"
     );
 }

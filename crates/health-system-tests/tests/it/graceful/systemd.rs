@@ -105,6 +105,8 @@ fn the_watchdog_is_notified_only_while_liveness_passes() {
     assert_eq!(service.probe("/live"), 503);
     service.signal("TERM");
     let messages = receive_until(&socket, "STOPPING=1");
+    // A stopping node counts as alive, even before it has sent `STOPPING=1`.
+    let (messages, _) = messages.split_once("STATUS=stopping").unwrap();
     // Status and liveness are read one after the other, so they may disagree once.
     assert!(messages.matches("WATCHDOG=1").count() <= 1, "{messages}");
     let end = service.end();
@@ -118,8 +120,11 @@ fn a_blocked_runtime_sends_stopping_but_no_watchdog() {
     let arguments = ["--block-runtime", "--drain-delay", "0", "--deadline", "3s"];
     let mut service = start_notifying(&path, &arguments);
     receive_until(&socket, "WATCHDOG=1");
-    service.signal("TERM");
-    receive_until(&socket, "STOPPING=1");
+    // The socket must not fill meanwhile, because a blocked runtime cannot repeat a message.
+    std::thread::scope(|scope| {
+        scope.spawn(|| service.signal("TERM"));
+        receive_until(&socket, "STOPPING=1");
+    });
     socket
         .set_read_timeout(Some(Duration::from_millis(10)))
         .unwrap();
