@@ -132,7 +132,10 @@ async fn a_daily_round_is_repeated_soon_after_a_restart_of_the_database() {
     database.kill();
     database.restart();
     replicas.wait_until_all_report("the job `cleanup` returned an error on `");
-    assert_eq!(replicas.count("the job returned an error"), 1);
+    // The leader publishes the failure before it writes the log line.
+    let logged_errors = || replicas.count("the job returned an error");
+    until("the log line of the error", || logged_errors() > 0);
+    assert_eq!(logged_errors(), 1);
 
     // The backoff is a minute, which is also the longest that `until` waits.
     sleep(Duration::from_secs(40)).await;

@@ -88,8 +88,10 @@ fn on_one_connection(node: &Node, answered: &AtomicU64) {
 /// listener.
 fn on_new_connections(node: &Node, answered: &AtomicU64, stopping: &AtomicBool) {
     loop {
+        let connection = connect(node);
+        // Read after connecting, because SIGTERM may arrive between these two steps.
         let late = stopping.load(Ordering::SeqCst);
-        let mut client = match connect(node) {
+        let mut client = match connection {
             Ok(client) => client,
             Err(error) => {
                 let refused = error.kind() == ErrorKind::ConnectionRefused;

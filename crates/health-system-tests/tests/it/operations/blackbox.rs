@@ -62,7 +62,10 @@ fn the_exporter_sees_what_a_prober_sees() {
     let (_exporter, address) = exporter(&File::read("blackbox.yml"), &directory);
 
     let probe = |module: &str, path: &str| probe(&address, module, &node, path);
-    node.wait_until("/health", |_, body| body.contains(r#""status":"healthy""#));
+    // The status of the node comes first. A single check may be healthy earlier.
+    node.wait_until("/health", |_, body| {
+        body.starts_with(r#"{"status":"healthy""#)
+    });
     assert_eq!(probe("health_ready", "/ready"), is("1", "200"));
     assert_eq!(probe("health_live", "/live"), is("1", "200"));
     assert_eq!(probe("health_healthy", "/health"), is("1", "200"));

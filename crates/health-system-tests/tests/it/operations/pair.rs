@@ -31,7 +31,10 @@ impl Pair {
             ];
             let checks = ["--file-check", &db, "--file-check", &cache];
             let node = Node::start(&[&arguments[..], &checks].concat());
-            node.wait_until("/health", |_, body| body.contains(r#""status":"healthy""#));
+            // The status of the node comes first. A single check may be healthy earlier.
+            node.wait_until("/health", |_, body| {
+                body.starts_with(r#"{"status":"healthy""#)
+            });
             node
         };
         let (a, b) = (start("a"), start("b"));

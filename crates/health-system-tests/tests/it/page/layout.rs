@@ -33,6 +33,10 @@ fn a_long_message_is_cut_until_its_row_is_opened() {
 
             browser.click(".check summary").await;
             browser.until(&format!("{lines} > 4")).await;
+            // The `toggle` event renders the details after the row has opened.
+            browser
+                .until("document.querySelector('.details div')")
+                .await;
             let details = format!(
                 "[...document.querySelectorAll('.check, .message, .details div')].every({FITS})"
             );

@@ -55,6 +55,8 @@ fn runs_age_and_times_are_those_of_the_api() {
             results.send(result).unwrap();
             browser.until(&runs_shown(number + 1)).await;
         }
+        // The node reads the history after the report, so the runs can be ahead of the state.
+        browser.until("checks.get('db').check.failures === 2").await;
         browser.eval("(checks.get('db').row.open = true)").await;
         browser
             .until("checks.get('db').row.querySelector('.details div')")
