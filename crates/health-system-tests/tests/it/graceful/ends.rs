@@ -72,16 +72,13 @@ fn a_suspension_during_the_drain_delay_is_harmless() {
 #[test]
 fn a_blocked_runtime_ends_at_the_deadline_even_with_blocked_output() {
     let arguments = ["--block-runtime", "--deadline", "1s", "--drain-delay", "0"];
-    // The report may take 50 ms to be written, which a busy machine may not grant each time.
-    let reports = |_| {
-        let service = Graceful::start(&arguments);
-        service.wait_until_ready();
-        service.signal("TERM");
-        let end = service.end();
-        assert_eq!(end.code, Some(124), "{end:?}");
-        end.log.contains("the watchdog ends the process")
-    };
-    assert!((0..5).any(reports));
+    let service = Graceful::start(&arguments);
+    service.wait_until_ready();
+
+    service.signal("TERM");
+    let end = service.end();
+    assert_eq!(end.code, Some(124), "{end:?}");
+    assert!(end.log.contains("the watchdog ends the process"), "{end:?}");
 
     let (unread, pipe) = std::io::pipe().unwrap();
     let (unread_log, log) = std::io::pipe().unwrap();
@@ -256,9 +253,11 @@ fn a_critical_failure_ends_it_with_70() {
 #[test]
 fn a_dry_run_only_logs() {
     let arguments = [&CRITICAL[..], &["--mode", "dry-run"], &NO_DELAY].concat();
-    let service = Graceful::start(&arguments);
-    until("the failure to show", || service.probe("/health") == 503);
+    let mut service = Graceful::start(&arguments);
+    service.until_logged("not shutting down in a dry run");
+    assert_eq!(service.probe("/health"), 503);
     assert_eq!(service.probe("/live"), 200);
+
     service.signal("TERM");
     let end = service.end();
     assert_eq!(end.code, Some(0), "{end:?}");
