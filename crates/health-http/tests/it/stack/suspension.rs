@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use health_core::{CheckExt, Health, Outcome, Reporter, ReporterSpec, blocking_fn, check_fn};
-use health_testkit::harness::until;
+use health_testkit::harness::{WAIT_LIMIT, until};
 use health_testkit::server::signal;
 
 use super::node::{Placement, runtime, serve};
@@ -97,14 +97,20 @@ fn a_suspended_process_stays_alive_and_becomes_ready_again() {
     assert_eq!(reply.status, 200, "sent during the suspension: {reply:?}");
     // Liveness also passes until the application has run for a while.
     let end = before + 10;
-    until("ten more runs of a check", || {
+    // `until` would pause between the probes, and could miss a short failure.
+    let resumed = Instant::now();
+    loop {
         let reply = keep_alive.get("/live");
         assert_eq!(reply.status, 200, "{reply:?}");
         let reply = get(address, "/live");
         assert_eq!(reply.status, 200, "a new connection: {reply:?}");
-        beats(&mut keep_alive) >= end
-    });
+        if beats(&mut keep_alive) >= end {
+            break;
+        }
+        assert!(resumed.elapsed() < WAIT_LIMIT, "the checks do not run");
+    }
     until("a ready node", || get(address, "/ready").status == 200);
+
     drop(child.stdin.take());
     let mut rest = String::new();
     stdout.read_to_string(&mut rest).unwrap();
