@@ -130,8 +130,10 @@ where
                 }
             });
             // The connection reads after its eviction and before its timeout, because a request may
-            // have waited in a busy runtime's queue. A flooding client cannot starve the last
-            // branch, because `Notify` ignores the task's coop budget.
+            // have waited in a busy runtime's queue.
+            //
+            // A flooding client cannot starve the last branch, because `Notify` ignores the task's
+            // coop budget.
             tokio::select! {
                 biased;
                 () = connection.evicted() => poll_once(requests).await,

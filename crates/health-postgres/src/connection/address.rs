@@ -140,14 +140,12 @@ pub(super) fn parse(
     Ok((config, tls, role))
 }
 
-/// Separates the TLS parameters from those that `tokio-postgres` gets.
+/// Separates the TLS parameters from those that `tokio-postgres` gets. Fails if a parameter demands
+/// security that is not supported.
 fn partition(
     parameters: impl Iterator<Item = Parameter>,
 ) -> Result<(TlsParameters, BTreeMap<String, String>), InvalidSettings> {
-    let mut tls = TlsParameters {
-        sends_host_name: true,
-        ..TlsParameters::default()
-    };
+    let mut tls = TlsParameters::default();
     // A later value replaces an earlier one. The client would add a second host or port instead.
     let mut for_client = BTreeMap::from([("port".to_owned(), "5432".to_owned())]);
 
@@ -158,7 +156,7 @@ fn partition(
             ("sslrootcert" | "ssl-root-cert" | "ssl-ca", _) => tls.root = Some(value),
             ("sslcert" | "ssl-cert", _) => tls.certificate = Some(value),
             ("sslkey" | "ssl-key", _) => tls.key = Some(value),
-            ("sslsni", _) => tls.sends_host_name = value == "1",
+            ("sslsni", _) => tls.omits_host_name = value != "1",
             ("ssl", "true") | ("requiressl", "1") => tls.is_required = true,
             ("keepalives_count", _) => _ = for_client.insert("keepalives_retries".into(), value),
             // These values demand nothing that is missing here.
@@ -200,7 +198,7 @@ struct TlsParameters {
     certificate: Option<String>,
     key: Option<String>,
     is_required: bool,
-    sends_host_name: bool,
+    omits_host_name: bool,
 }
 
 impl TlsParameters {
@@ -223,7 +221,7 @@ impl TlsParameters {
             root: if has_system_roots { None } else { root },
             certificate: self.certificate.filter(|path| !path.is_empty()),
             key: self.key.filter(|path| !path.is_empty()),
-            sends_host_name: self.sends_host_name,
+            sends_host_name: !self.omits_host_name,
         })
     }
 }

@@ -64,11 +64,13 @@ fn tab_reaches_every_control() {
             browser
                 .until("document.querySelector('#sections .chart')")
                 .await;
+
             let stops = tab_through(browser).await;
             // The skip link, the lag, the search, two filters, two groups with nine rows, the
             // timeline.
             assert!(stops >= 14, "{stops}");
         }
+
         // The skip link leads to the checks.
         browser.open_page(&node.address).await;
         browser.press(Key::Tab).await;

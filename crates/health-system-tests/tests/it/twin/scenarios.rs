@@ -18,7 +18,7 @@ pub(super) type Traffic = Option<(Service, usize)>;
 pub(super) fn late_request(launcher: &Launcher) -> Traffic {
     let service = launcher.start();
     service.signal("TERM");
-    service.wait_for_shutdown();
+    service.wait_until_stopping();
     one_request(service, "GET /page")
 }
 

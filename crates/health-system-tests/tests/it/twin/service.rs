@@ -114,7 +114,7 @@ impl Service {
 
     /// Waits until our service fails its readiness because it is stopping, or until the twin has
     /// closed its port. Plain axum can drop one connection and still answer the next.
-    pub(super) fn wait_for_shutdown(&self) {
+    pub(super) fn wait_until_stopping(&self) {
         match self.setup {
             Setup::Toolkit => until("the shutdown", || {
                 probe(&self.address) == Some(ProbeResponse::Stopping)
