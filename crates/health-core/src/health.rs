@@ -192,8 +192,8 @@ impl Health {
     /// While a run blocks its thread past its timeout, the next result is that run's next timeout.
     ///
     /// A startup task of `health-shutdown` can run before `Shutdown::serve` has started the checks,
-    /// so call [`health.start()?`](Self::start) first, **inside the task**. If you call it before
-    /// `spawn_startup`, systemd may be told too early that the service is ready.
+    /// so call [`health.start()?`](Self::start) first, **inside the task**. If that call comes
+    /// before your last `spawn_startup`, systemd may be told too early that the service is ready.
     ///
     /// # Errors
     ///
