@@ -8,8 +8,10 @@ use health_postgres::lag::{PostgresPrimary, PostgresStandby, write_position};
 use health_testkit::harness::{WAIT_LIMIT, eventually};
 use health_testkit::postgres::{address, admin, admin_address, client, end, start, start_standby};
 
-use crate::lag::{STANDBY, primary_source, start_streaming_standby, wait_until_true, write};
-use crate::{run, set};
+use crate::lag::{
+    STANDBY, delay_replay, primary_source, start_streaming_standby, wait_until_true, write,
+};
+use crate::run;
 
 const LIMIT: Duration = Duration::from_secs(2);
 
@@ -136,7 +138,8 @@ async fn a_delayed_paused_or_dead_standby_is_reported_without_a_timeout() {
     let (_health, monitor) = node(primary_source(&primary));
     let follower = connected(&monitor, STANDBY).await;
     let mut throttle = monitor.throttle(LIMIT).timeout(WAIT_LIMIT);
-    set(&reader, "recovery_min_apply_delay", "1200ms").await;
+
+    delay_replay(&standby, "1200ms").await;
     for _ in 0..6 {
         throttle.ready().await.unwrap();
         write(&writer, 1).await;

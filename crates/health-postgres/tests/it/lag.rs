@@ -258,6 +258,18 @@ async fn check_log_page_and_metrics_show_a_stalled_standby_and_a_wrong_port() {
     end(primary);
 }
 
+/// Delays the replay of all later writes.
+pub(super) async fn delay_replay(standby: &Server, delay: &str) {
+    let client = admin(standby.port).await;
+    set(&client, "recovery_min_apply_delay", delay).await;
+    let is_set = "SELECT current_setting('recovery_min_apply_delay') <> '0'";
+    wait_until_true(&client, is_set).await;
+
+    // The server signals its sessions before the process that replays. It accepts the next
+    // connection only after it has signalled them all.
+    admin(standby.port).await;
+}
+
 /// Waits until a query answers with `true`.
 pub(super) async fn wait_until_true(client: &Client, sql: &str) {
     let end = Instant::now() + WAIT_LIMIT;

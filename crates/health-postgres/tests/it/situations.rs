@@ -17,7 +17,8 @@ use health_testkit::server::{PASSWORD, Server};
 use tokio::time::{Instant, sleep};
 
 use crate::lag::{
-    STANDBY, primary_source, standby_source, start_streaming_standby, wait_until_true, write,
+    STANDBY, delay_replay, primary_source, standby_source, start_streaming_standby,
+    wait_until_true, write,
 };
 use crate::{run, set};
 
@@ -233,12 +234,7 @@ async fn a_delayed_standby_is_healthy_within_its_limits_and_a_blocked_one_says_w
         .await;
     run(&on_standby, "COMMIT").await;
 
-    set(&on_standby, "recovery_min_apply_delay", "1h").await;
-    wait_until_true(
-        &on_standby,
-        "SELECT current_setting('recovery_min_apply_delay') = '1h'",
-    )
-    .await;
+    delay_replay(&standby, "1h").await;
     let early = with_limits();
     early.reports(Healthy, STANDBY).await;
 
@@ -452,7 +448,7 @@ async fn a_standby_counts_as_promoted_only_if_it_is_the_primary_of_its_source() 
 async fn reads_are_not_routed_to_a_standby_that_lacks_an_older_write() {
     let primary = start().await;
     let standby = start_streaming_standby(&primary).await;
-    let (writer, reader) = (admin(primary.port).await, admin(standby.port).await);
+    let writer = admin(primary.port).await;
     let by_standby = Routed::start(STANDBY, pair(&standby, &primary));
     let by_primary = Routed::start(STANDBY, primary_source(&primary));
 
@@ -460,12 +456,7 @@ async fn reads_are_not_routed_to_a_standby_that_lacks_an_older_write() {
     tokio::join!(by_standby.listed(), by_primary.listed());
 
     // A delay, unlike a pause, does not mark the standby as stopped.
-    set(&reader, "recovery_min_apply_delay", "1h").await;
-    wait_until_true(
-        &reader,
-        "SELECT current_setting('recovery_min_apply_delay') = '1h'",
-    )
-    .await;
+    delay_replay(&standby, "1h").await;
     write(&writer, 1).await;
     tokio::join!(
         by_standby.assert_lacks_write(),
