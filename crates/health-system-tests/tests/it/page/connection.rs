@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::{Router, body::Body, extract::Request, middleware::map_response, response::Response};
 use futures_util::StreamExt;
 use health_http::{HealthService, axum::RouterExt};
+use health_testkit::server::free_port;
 
 use super::browser::{Browser, browse};
 use super::served::Served;
@@ -29,10 +30,13 @@ async fn assert_lost(browser: &Browser) {
 
 #[test]
 fn a_killed_node_is_lost_until_it_is_restarted() {
-    let node = Node::start(&["--node-id", "n1", "--without-own-checks"]);
-    let address = node.address.clone();
+    let listen = format!("127.0.0.1:{}", free_port());
+    let start =
+        |id| Node::start_as(&["--listen", &listen, "--node-id", id, "--without-own-checks"]);
+    let node = start("n1");
+
     browse(async |browser| {
-        browser.open_page(&address).await;
+        browser.open_page(&node.address).await;
         browser.eval("window.untouched = true").await;
 
         node.signal("KILL");
@@ -51,14 +55,7 @@ fn a_killed_node_is_lost_until_it_is_restarted() {
             .await;
         assert_eq!(browser.text("#facts").await, facts);
 
-        let listen = address.strip_prefix("http://").unwrap();
-        let again = Node::start_as(&[
-            "--listen",
-            listen,
-            "--node-id",
-            "n2",
-            "--without-own-checks",
-        ]);
+        let again = start("n2");
         browser.until(LIVE).await;
         browser.until("document.title === '✓ n2: healthy'").await;
         assert_eq!(browser.eval(LOST).await, false);

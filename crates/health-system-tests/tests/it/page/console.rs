@@ -1,6 +1,7 @@
 //! The console stays empty, requests go to the node only, and the page fits on a phone.
 
 use health_http::Token;
+use health_testkit::server::free_port;
 use serde_json::{Value, json};
 
 use super::browser::browse;
@@ -93,14 +94,16 @@ fn the_page_follows_the_dark_scheme() {
 fn the_console_stays_empty_in_every_state() {
     let token = Token::new("Zm9vYmFy0123456789").unwrap();
     let guarded = Served::new(|service| service.require_token(token));
-    let start = |listen: &str, rest: &[&str]| {
+
+    let listen = format!("127.0.0.1:{}", free_port());
+    let start = |rest: &[&str]| {
         // On a busy machine, a thousand runs a second fill the node's runtime, and the page's
         // requests time out.
-        let arguments = ["--listen", listen, "--checks", "1000", "--interval", "1h"];
+        let arguments = ["--listen", &listen, "--checks", "1000", "--interval", "1h"];
         Node::start_as(&[&arguments[..], rest].concat())
     };
-    let node = start("127.0.0.1:0", &["--drain-delay", "15s"]);
-    let listen = node.address.strip_prefix("http://").unwrap().to_owned();
+    let node = start(&["--drain-delay", "15s"]);
+
     browse(async |browser| {
         let no_messages = Vec::<Value>::new();
         let login_form = "!document.getElementById('login').hidden";
@@ -144,7 +147,7 @@ fn the_console_stays_empty_in_every_state() {
         browser
             .until("!document.getElementById('lost').hidden")
             .await;
-        let _again = start(&listen, &[]);
+        let _again = start(&[]);
         browser
             .until("document.getElementById('connection').dataset.live === 'true'")
             .await;
