@@ -94,6 +94,8 @@ async fn the_leader_is_suspended() {
         let mut replicas = Replicas::start(store, LEASE);
         let leader = replicas.leader_after(0);
 
+        // Work that has begun would go on after the suspension, so suspend it during its pause.
+        replicas.wait_for_work(1);
         let old = replicas.take(&leader);
         old.suspend();
         let before = old.work().len();
