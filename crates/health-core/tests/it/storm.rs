@@ -9,7 +9,7 @@ use health_core::{
 };
 use tokio::task::JoinSet;
 
-use crate::support::{check, ms, secs, until_async};
+use crate::support::{check, ms, secs, until, until_async};
 
 const WRITERS: u64 = 4;
 const READERS: usize = 8;
@@ -166,6 +166,8 @@ async fn concurrent_changes_and_reads() {
             for _ in 0..READERS {
                 scope.spawn(|| read(&health, &done, &reads));
             }
+            until("the first read", || reads.load(Ordering::Relaxed) > 0);
+
             let writers: Vec<_> = (0..WRITERS)
                 .map(|writer| {
                     let (health, part) = (&health, &part);
@@ -187,7 +189,6 @@ async fn concurrent_changes_and_reads() {
             }
         });
     });
-    assert!(reads.load(Ordering::Relaxed) > 0);
 
     // Afterwards the node works as usual.
     for state in &health.report().checks {
