@@ -243,7 +243,8 @@ pub fn free_port() -> u16 {
     const RESERVED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
     static RESERVATIONS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
     loop {
-        let port = fastrand::u16(10_000..30_000);
+        // Browsers refuse to connect to some ports, of which 10080 is the highest.
+        let port = fastrand::u16(10_081..30_000);
         if let Ok(reservation) = UdpSocket::bind((RESERVED, port))
             && can_bind(port)
         {
