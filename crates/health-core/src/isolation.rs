@@ -64,6 +64,11 @@ pub fn is_isolated() -> bool {
     IS_ISOLATED.try_with(Cell::get).unwrap_or(false)
 }
 
+/// Runs `call`, and discards its panic. While it runs, [`is_isolated`] is true.
+pub fn ignore_panic(call: impl FnOnce()) {
+    let _ = catch(call);
+}
+
 /// Runs `call`; a panic in it is an error with its message.
 pub(crate) fn catch<R>(call: impl FnOnce() -> R) -> Result<R, String> {
     let was_isolated = is_isolated();
