@@ -67,8 +67,8 @@ pub enum Error {
     /// The signal handlers could not be installed.
     #[error("cannot install the signal handlers: {0}")]
     Signals(io::Error),
-    /// A watchdog thread could not be started.
-    #[error("cannot start a watchdog thread: {0}")]
+    /// The system refused a thread for a watchdog, or for the shutdown's log.
+    #[error("cannot start a background thread: {0}")]
     Watchdog(io::Error),
     /// The systemd notification socket cannot be used.
     #[cfg(feature = "systemd")]

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use health_core::integration::catch_panic;
+use health_core::integration::{catch_panic, emit};
 use health_core::model::Phase;
 use health_core::worker::TaskOutput;
 use tokio::runtime::Handle;
@@ -61,7 +61,7 @@ pub(crate) fn spawn<S, E>(
     // Boxed, or each of the futures around it would hold a copy of a large server.
     let server = Box::pin(server(signal).into_future());
     if dropped.is_cancelled() {
-        shutdown.log.write(|| tracing::warn!("{SIGNAL_IGNORED}"));
+        shutdown.log.write(|| emit::warn!("{SIGNAL_IGNORED}"));
     }
 
     let handle = Arc::downgrade(shutdown);

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use health_core::integration::{catch_panic, lock, startup_gate};
+use health_core::integration::{catch_panic, emit, lock, startup_gate};
 use health_core::worker::TaskOutput;
 use health_core::{Reporter, ReporterSpec};
 use tokio::runtime::Handle;
@@ -30,7 +30,7 @@ pub(crate) fn spawn(
     gate.add_task();
 
     let line = format!("waiting for the startup task `{name}`");
-    shutdown.log.write(move || tracing::info!("{line}"));
+    shutdown.log.write(move || emit::info!("{line}"));
     lock(&shutdown.unfinished_startup_tasks).push(name.clone());
 
     let succeeded = CancellationToken::new();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use health_core::Health;
 use health_core::extension::{CriticalFailure, Guard, Veto};
-use health_core::integration::catch_panic;
+use health_core::integration::{catch_panic, emit};
 use health_core::model::ReadinessOverride;
 
 use super::failures::{CheckObservation, FIRST_RETRY, FailureTracker};
@@ -61,7 +61,7 @@ pub(crate) async fn watch(handle: Weak<Inner>, policy: CriticalPolicy) {
             shutdown.critical.dry_runs.fetch_add(1, Ordering::Relaxed);
             shutdown
                 .log
-                .write(move || tracing::warn!("not shutting down in a dry run: {text}"));
+                .write(move || emit::warn!("not shutting down in a dry run: {text}"));
             continue;
         }
 
@@ -113,13 +113,13 @@ fn record_veto(shutdown: &Inner, veto: &Veto, retry: Duration, failure: String) 
     shutdown.critical.vetoes.fetch_add(1, Ordering::Relaxed);
     let veto = shutdown.health.redact(&veto.to_string());
     shutdown.log.write(move || {
-        tracing::warn!(veto, retry_in = ?retry, "a guard vetoed the shutdown: {failure}");
+        emit::warn!(veto, retry_in = ?retry, "a guard vetoed the shutdown: {failure}");
     });
 }
 
 fn log_veto_timeout(shutdown: &Inner, timeout: Duration) {
     shutdown.log.write(move || {
-        tracing::warn!("overriding the guards' veto after {timeout:?}: liveness is failing");
+        emit::warn!("overriding the guards' veto after {timeout:?}: liveness is failing");
     });
 }
 
