@@ -33,7 +33,7 @@ use xshell::cmd;
 enum Task {
     /// Run the steps that a change must pass
     Ci(ci::Options),
-    /// Check the layers of the crates and the links in the documents
+    /// Check the layers of the crates, their log lines and the links in the documents
     Tidy,
     /// Run the benchmarks; arguments are passed to health-bench
     #[command(disable_help_flag = true)]

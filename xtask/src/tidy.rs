@@ -1,8 +1,9 @@
-//! `cargo xtask tidy`: checks the layers of the crates and the links in the documents, and prints
-//! all violations.
+//! `cargo xtask tidy`: checks the layers of the crates, their log lines and the links in the
+//! documents, and prints all violations.
 
 mod layers;
 mod links;
+mod log_lines;
 mod markdown;
 
 use anyhow::{Result, ensure};
@@ -12,8 +13,11 @@ use crate::workspace;
 
 /// Checks the work tree.
 pub(crate) fn run(sh: &Shell) -> Result<()> {
+    let files = read_files(sh)?;
     let mut violations = layers::check(&workspace::load(sh)?.packages);
-    violations.extend(links::check(&read_files(sh)?));
+    violations.extend(log_lines::check(&files));
+    violations.extend(links::check(&files));
+
     for violation in &violations {
         eprintln!("{violation}");
     }
