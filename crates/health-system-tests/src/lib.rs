@@ -48,6 +48,10 @@ pub mod shutdown {}
 #[cfg(doctest)]
 pub mod tonic {}
 
+#[doc = include_str!("../../../docs/troubleshooting.md")]
+#[cfg(doctest)]
+pub mod troubleshooting {}
+
 #[doc = include_str!("../../../docs/workers.md")]
 #[cfg(doctest)]
 pub mod workers {}
