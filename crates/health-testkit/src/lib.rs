@@ -41,6 +41,8 @@ pub mod raw;
 pub mod resolver;
 #[cfg(unix)]
 pub mod server;
+#[cfg(target_os = "linux")]
+pub mod shortage;
 #[cfg(any(feature = "mysql", feature = "postgres"))]
 mod template;
 #[cfg(unix)]

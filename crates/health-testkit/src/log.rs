@@ -6,6 +6,7 @@
 
 use std::cell::RefCell;
 use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, Once};
 
 use tracing::{Level, Metadata};
@@ -20,6 +21,13 @@ thread_local! {
 pub struct Log {
     text: Arc<Mutex<String>>,
     level: Level,
+    outage: Arc<Outage>,
+}
+
+#[derive(Debug, Default)]
+struct Outage {
+    is_active: AtomicBool,
+    has_panicked: AtomicBool,
 }
 
 /// Captures until it is dropped.
@@ -38,6 +46,7 @@ impl Log {
         Self {
             text: Arc::default(),
             level,
+            outage: Arc::default(),
         }
     }
 
@@ -69,6 +78,22 @@ impl Log {
             .with_max_level(Level::TRACE)
             .with_writer(move || LineWriter(Some(log.clone())));
         tracing::subscriber::set_default(subscriber.finish())
+    }
+
+    /// Awaits `work` while each line panics, as with `fmt::init()` on a full disk. Asserts that
+    /// there was such a line.
+    pub async fn broken_during<T>(&self, work: impl Future<Output = T>) -> T {
+        self.outage.is_active.store(true, SeqCst);
+        let output = work.await;
+        self.outage.is_active.store(false, SeqCst);
+
+        assert!(self.has_panicked(), "nothing was logged");
+        output
+    }
+
+    /// Whether a line has panicked because the log was broken.
+    pub fn has_panicked(&self) -> bool {
+        self.outage.has_panicked.load(SeqCst)
     }
 
     /// All lines captured so far.
@@ -110,6 +135,10 @@ struct LineWriter(Option<Log>);
 impl Write for LineWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some(log) = &self.0 {
+            if log.outage.is_active.load(SeqCst) {
+                log.outage.has_panicked.store(true, SeqCst);
+                panic!("the log is broken");
+            }
             log.text
                 .lock()
                 .unwrap()

@@ -8,6 +8,8 @@ mod disk;
 mod leaks;
 mod machine;
 mod process;
+#[cfg(target_os = "linux")]
+mod shortage;
 
 use std::time::Duration;
 

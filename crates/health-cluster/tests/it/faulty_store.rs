@@ -1,5 +1,6 @@
 //! A store in memory that a test can break.
 
+use std::fmt;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
@@ -20,9 +21,27 @@ pub(crate) enum Fault {
     /// Only the lease cannot be written.
     RefusesLease,
     Panics,
+    /// The client logs each write of a key with this prefix.
+    Logs(&'static str),
+    /// Calls wait forever, and the client logs when one is dropped, as sqlx does.
+    LogsWhenDropped,
+    /// A write of a key with this prefix makes its caller panic, which stands for a bug of ours.
+    CrashesWriter(&'static str),
     /// Calls wait until the fault ends.
     Stalls,
 }
+
+/// An error that panics when it is displayed.
+#[derive(Debug)]
+struct Unprintable;
+
+impl fmt::Display for Unprintable {
+    fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
+        panic!("a bug")
+    }
+}
+
+impl std::error::Error for Unprintable {}
 
 /// Clones share their records and their fault.
 #[derive(Clone, Default)]
@@ -58,10 +77,32 @@ impl FaultyStore {
         match (fault, verb) {
             (Fault::Unavailable, _) => Err(StoreError::Unavailable("connection refused".into())),
             (Fault::Panics, _) => panic!("a bug"),
+            (Fault::LogsWhenDropped, _) => {
+                scopeguard::defer!(tracing::warn!("slow statement"));
+                std::future::pending().await
+            }
             (Fault::RefusesWrites, "put" | "delete") | (Fault::RefusesDeletes, "delete") => {
                 Err(StoreError::Refused("permission denied".into()))
             }
             _ => Ok(&self.records),
+        }
+    }
+
+    /// Applies the faults that depend on the key.
+    fn intercept_write(&self, key: &str) -> Result<(), StoreError> {
+        let denied = || Err(StoreError::Refused("permission denied".into()));
+        let fault = *self.fault.borrow();
+        match fault {
+            Fault::RefusesJobs if key.starts_with(keys::JOBS) => denied(),
+            Fault::RefusesLease if key == keys::LEADER => denied(),
+            Fault::CrashesWriter(prefix) if key.starts_with(prefix) => {
+                Err(StoreError::Refused(Unprintable.into()))
+            }
+            Fault::Logs(prefix) if key.starts_with(prefix) => {
+                tracing::warn!("slow statement");
+                Ok(())
+            }
+            _ => Ok(()),
         }
     }
 
@@ -86,14 +127,7 @@ impl Store for FaultyStore {
         expected: Option<&Version>,
         value: &[u8],
     ) -> Result<Version, StoreError> {
-        let is_refused = match *self.fault.borrow() {
-            Fault::RefusesJobs => key.starts_with(keys::JOBS),
-            Fault::RefusesLease => key == keys::LEADER,
-            _ => false,
-        };
-        if is_refused {
-            return Err(StoreError::Refused("permission denied".into()));
-        }
+        self.intercept_write(key)?;
         self.call("put").await?.put(key, expected, value).await
     }
 

@@ -12,6 +12,7 @@
 )]
 
 mod blocking;
+mod broken_log;
 mod closures;
 #[cfg(feature = "deserialize")]
 mod config;

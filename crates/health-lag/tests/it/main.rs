@@ -13,6 +13,7 @@
 mod acting;
 mod alerts;
 mod attached;
+mod broken_log;
 mod check;
 mod custom_source;
 mod epochs;

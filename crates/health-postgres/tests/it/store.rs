@@ -8,6 +8,7 @@ use ::sqlx::{Executor as _, postgres::PgPoolOptions};
 use health_cluster::{Store, StoreError, keys::LEADER};
 use health_postgres::PostgresStore;
 use health_testkit::cluster;
+use health_testkit::log::Log;
 use health_testkit::postgres::{self, address};
 use health_testkit::proxy::Proxy;
 use health_testkit::server::{PASSWORD, Server};
@@ -77,6 +78,31 @@ async fn the_current_options_and_the_hook_of_an_sqlx_pool_apply() {
     pool.set_connect_options(address("app", server.port).parse().unwrap());
     store.get(LEADER).await.unwrap();
     run(&client, "SELECT FROM shop.health_cluster").await;
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn a_panic_in_the_log_of_sqlx_is_caught() {
+    let server = postgres::start().await;
+    let log = Log::up_to(tracing::Level::WARN);
+    let _capture = log.capture();
+    let store = PostgresStore::new(sqlx(&address("app", server.port), 1), "shop");
+    store.get(LEADER).await.unwrap();
+
+    // sqlx logs the warnings of the server.
+    let trigger = "CREATE FUNCTION warn() RETURNS trigger LANGUAGE plpgsql \
+        AS $$ BEGIN RAISE WARNING 'a warning'; RETURN NULL; END $$; \
+        CREATE TRIGGER warn AFTER INSERT ON health_cluster EXECUTE FUNCTION warn()";
+    let client = postgres::client(server.port).await;
+    run(&client, trigger).await;
+
+    let error = log
+        .broken_during(store.put(LEADER, None, b""))
+        .await
+        .unwrap_err();
+    assert!(error.to_string().ends_with("the call panicked"), "{error}");
+
+    store.get(LEADER).await.unwrap();
     postgres::end(server);
 }
 

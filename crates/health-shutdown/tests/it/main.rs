@@ -14,6 +14,7 @@
 
 mod attempts;
 mod axum;
+mod broken_log;
 mod clones;
 #[cfg(feature = "deserialize")]
 mod config;
@@ -31,6 +32,8 @@ mod loops;
 mod panics;
 mod server_thread;
 mod servers;
+#[cfg(target_os = "linux")]
+mod shortage;
 mod spare_time;
 mod startup;
 mod steps;

@@ -10,6 +10,7 @@ use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::postgres;
 use health_testkit::proxy::Proxy;
 use health_testkit::server::free_port;
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
 use crate::examples::Example;
 use crate::process::{binary, exchange, signal, until};
@@ -22,6 +23,8 @@ fn start(database_port: u16) -> (Example, String) {
     let address = format!("127.0.0.1:{}", free_port());
     let service = Example::start(
         Command::new("env")
+            // A write beyond the size limit of a file then fails, instead of killing the process.
+            .arg("--ignore-signal=XFSZ")
             .arg(LOG_FILTER)
             .arg(binary("readme"))
             .env("DATABASE_URL", postgres::admin_address(database_port))
@@ -64,6 +67,38 @@ async fn an_outage_fails_readiness_and_the_log_says_why() {
     database.restart();
     until("readiness", || get(&address, "/readyz").0 == 200);
     signal(&service.child, "INT");
+    service.assert_clean_exit();
+    postgres::end(database);
+}
+
+/// Limits the size of the file that receives the service's stdout and stderr.
+fn limit_output(service: &Example, bytes: Option<u64>) {
+    let limit = Rlimit {
+        current: bytes,
+        ..getrlimit(Resource::Fsize)
+    };
+    let process = Pid::from_child(&service.child);
+    prlimit(Some(process), Resource::Fsize, limit).unwrap();
+}
+
+#[tokio::test]
+async fn it_recovers_from_an_outage_during_which_its_log_was_broken() {
+    let mut database = postgres::start().await;
+    let (service, address) = start(database.port);
+
+    limit_output(&service, Some(0));
+    database.kill();
+    until("503", || get(&address, "/readyz").0 == 503);
+    assert_eq!(get(&address, "/livez").0, 200);
+
+    database.restart();
+    until("readiness", || get(&address, "/readyz").0 == 200);
+    assert_eq!(get(&address, "/query").1, "done");
+    assert!(!service.output().contains("check is unhealthy"));
+
+    limit_output(&service, getrlimit(Resource::Fsize).current);
+    signal(&service.child, "INT");
+    service.wait_for("shutting down");
     service.assert_clean_exit();
     postgres::end(database);
 }

@@ -286,3 +286,26 @@ async fn a_renewed_certificate_shows_at_the_next_run() {
     assert_healthy(&monitored.run_now().await);
     monitored.stop().await;
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_roots_are_read_again_after_a_lack_of_descriptors() {
+    use health_testkit::harness::block_on;
+    use health_testkit::shortage::without_descriptors;
+    use health_testkit::tls::alone_with_roots;
+
+    let test = "net::tls::the_roots_are_read_again_after_a_lack_of_descriptors";
+    let authority = Authority::new();
+    alone_with_roots(test, &authority.root, || {
+        let server = nginx::secure(&authority.issue("localhost", 60), OK);
+        block_on(async {
+            let check = https(server.port, &Tls::default());
+            let monitored = Monitored::start(check.timeout(WAIT_LIMIT).thresholds(1, 1));
+
+            let state = without_descriptors(monitored.run_now()).await;
+            assert_unhealthy(&state, "root certificates");
+
+            assert_healthy(&monitored.run_now().await);
+        });
+    });
+}
