@@ -128,7 +128,35 @@ pub(crate) fn exit(code: u8) -> ! {
 
 #[cfg(test)]
 mod tests {
+    use health_core::Health;
+
     use super::*;
+    use crate::{Reason, Shutdown};
+
+    #[test]
+    fn the_drain_delay_does_not_postpone_the_watchdog() {
+        let deadline = Duration::from_secs(3_600);
+        let builder = Shutdown::builder(&Health::new()).signals(false);
+        let shutdown = builder
+            .deadline(deadline)
+            .drain_delay(deadline / 2)
+            .install()
+            .unwrap();
+
+        // The test takes the place of the thread.
+        let (sender, events) = mpsc::channel();
+        let mut inner = Arc::into_inner(shutdown.inner).unwrap();
+        inner.watchdog = Watchdog(sender);
+
+        let before = clock::real_instant();
+        Arc::new(inner).begin(Reason::Requested("a test".to_owned()));
+        let after = clock::real_instant();
+
+        let Ok(Event::Began(watched)) = events.try_recv() else {
+            panic!("the watchdog was not armed");
+        };
+        assert!((before + deadline..=after + deadline).contains(&watched.deadline));
+    }
 
     #[test]
     fn the_time_to_exit() {
