@@ -43,9 +43,7 @@ pub enum Error {
     #[error("check `{0}` is disabled; enable it first")]
     Disabled(String),
     /// The node has not been started, or has stopped.
-    #[error(
-        "check `{0}` cannot run, because `Health::start` was not called, or the node has stopped"
-    )]
+    #[error("check `{0}` cannot run, because the node has not started yet, or has stopped")]
     NotRunning(String),
     /// The check gave no result in time, or was removed or disabled meanwhile.
     #[error("check `{0}` gave no result in time")]
