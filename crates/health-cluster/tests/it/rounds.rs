@@ -539,3 +539,35 @@ async fn two_failing_jobs_do_not_keep_a_good_one_from_its_turn() {
     assert_eq!(fleet.starts(), "a@0 a@0 a@7");
     assert!(fleet.has_succeeded.load(Ordering::Relaxed));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_logs_only_a_result_that_is_up_to_date() {
+    for (period, fails, expected) in [
+        (MINUTE, false, "the job: the last round succeeded at"),
+        (SECOND * 59, false, "the job: the next round is due at"),
+        (
+            SECOND * 59,
+            true,
+            "the job: the last round returned an error",
+        ),
+    ] {
+        let cluster = Cluster::join(&node("a"), FaultyStore::default())
+            .await
+            .unwrap();
+        let job = Job::every("import", period, move |_| async move {
+            if fails {
+                Err("no such table".into())
+            } else {
+                Ok(())
+            }
+        });
+        cluster.spawn_job(job.timeout(TIMEOUT)).unwrap();
+        sleep(SECOND * 150).await;
+
+        let log = Log::default();
+        let _capture = log.capture();
+        cluster.step_down();
+        sleep(MINUTE).await;
+        assert!(log.text().contains(expected), "{}", log.text());
+    }
+}
