@@ -75,6 +75,28 @@ fn a_killed_node_is_lost_until_it_is_restarted() {
 }
 
 #[test]
+fn a_late_refresh_does_not_restore_the_status_of_a_lost_node() {
+    let node = Node::start(&["--without-own-checks"]);
+    browse(async |browser| {
+        browser.open_page(&node.address).await;
+        let hold_refresh = "(() => { const originalFetch = window.fetch; \
+            window.fetch = async (url, options) => { const response = await originalFetch(url, options); \
+            if (!url.includes('after=')) return response; const body = await response.text(); \
+            await new Promise((resolve) => { window.release = resolve; }); return new Response(body); }; \
+            refresh(); return true; })()";
+        browser.eval(hold_refresh).await;
+        browser.until("window.release !== undefined").await;
+
+        node.signal("KILL");
+        assert_lost(browser).await;
+
+        browser.eval("(release(), true)").await;
+        browser.until("refreshing === null").await;
+        assert_lost(browser).await;
+    });
+}
+
+#[test]
 fn a_hanging_node_is_lost() {
     let node = Node::start(&["--without-own-checks"]);
     browse(async |browser| {
