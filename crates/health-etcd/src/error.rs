@@ -124,7 +124,7 @@ fn is_timeout(status: &Status) -> bool {
     match status.code() {
         Code::DeadlineExceeded | Code::Aborted => true,
         // This is how a client reports its own timeout.
-        Code::Cancelled => status.message().contains("imeout"),
+        Code::Cancelled => status.message().to_lowercase().contains("timeout"),
         Code::Unavailable => status.message().contains("timed out"),
         _ => false,
     }
