@@ -5,7 +5,7 @@ pub(crate) mod stall;
 pub(crate) mod tasks;
 
 use std::sync::atomic::{AtomicBool, AtomicU32};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::{ArcSwap, Guard};
 use tokio::sync::{Notify, broadcast, watch};
@@ -47,8 +47,10 @@ pub(crate) struct Shared {
     pub(crate) redaction: Redaction,
     /// Whether a probe before the start was logged.
     pub(crate) warned_unstarted: AtomicBool,
-    /// For how many ticks the runtime has not responded; set once a thread watches it.
-    stalled_ticks: OnceLock<Arc<AtomicU32>>,
+    /// Whether a thread watches the runtime. Locked while that thread is started.
+    is_runtime_watched: Mutex<bool>,
+    /// For how many ticks the watched runtime has not responded.
+    stalled_ticks: AtomicU32,
     events: broadcast::Sender<Arc<Event>>,
     /// Wakes the sweeper when something is due earlier than before.
     pub(crate) wake_sweeper: Notify,
@@ -74,7 +76,8 @@ impl Shared {
             clock: Clock::new(),
             redaction,
             warned_unstarted: AtomicBool::new(false),
-            stalled_ticks: OnceLock::new(),
+            is_runtime_watched: Mutex::new(false),
+            stalled_ticks: AtomicU32::new(0),
             events,
             wake_sweeper: Notify::new(),
             streams_closed: watch::Sender::new(false),

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use health_core::integration::catch_panic;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
@@ -33,7 +34,10 @@ impl Transport for PeerTls {
         let (Some(address), Some(fingerprint)) = (&peer.member.address, &peer.fingerprint) else {
             return Err(io::Error::other("the member does not listen for peers"));
         };
-        let stream = TcpStream::connect(address).await?;
+
+        // The lookup of a host name panics if the system refuses a thread.
+        let connected = catch_panic(|| TcpStream::connect(address)).await;
+        let stream = connected.map_err(io::Error::other)??;
         stream.set_nodelay(true)?;
         let mut stream = self.connect(stream, fingerprint).await?;
         send(&mut stream, me).await?;

@@ -1,6 +1,6 @@
 //! Detects from a dedicated thread that the application's runtime is blocked.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::driver::Shared;
 use crate::health::Health;
 use crate::log::{LogTarget, PendingLogs};
 use crate::model::status::Lifecycle;
-use crate::sync::spawn_thread;
+use crate::sync::{lock, spawn_thread};
 
 const TICK: Duration = Duration::from_secs(1);
 /// How many changes may wait for a blocked log. Later ones are not logged.
 const MAX_PENDING_LOGS: usize = 64;
 
-/// Watches `runtime` until the node stops or is dropped. Only the first call for a node has an
-/// effect.
+/// Watches `runtime` until the node stops or is dropped. Only the first successful call for a
+/// node has an effect.
 ///
 /// A thread spawns an empty task on the runtime once a second. If that task has not run for 3 s
 /// while the node is running, readiness fails; after 10 s liveness fails too. The thread counts its
@@ -33,10 +33,11 @@ const MAX_PENDING_LOGS: usize = 64;
 /// The system refuses a thread.
 pub fn watch_runtime(health: &Health, runtime: Handle) -> io::Result<()> {
     let shared = health.shared();
-    let ticks = Arc::new(AtomicU32::new(0));
-    if shared.stalled_ticks.set(Arc::clone(&ticks)).is_err() {
+    let mut is_watched = lock(&shared.is_runtime_watched);
+    if *is_watched {
         return Ok(());
     }
+
     // The log may block for the same reason as the application.
     let (logs, pending) = sync_channel::<PendingLogs>(MAX_PENDING_LOGS);
     let log = LogTarget::current();
@@ -45,25 +46,20 @@ pub fn watch_runtime(health: &Health, runtime: Handle) -> io::Result<()> {
             log.in_scope(|| lines.write());
         }
     })?;
+
     let shared = Arc::downgrade(shared);
-    spawn_thread("health-stall", move || {
-        watch(&shared, &runtime, &ticks, &logs);
-    })
+    spawn_thread("health-stall", move || watch(&shared, &runtime, &logs))?;
+    *is_watched = true;
+    Ok(())
 }
 
 /// How long the [watched](watch_runtime) runtime has not responded, in whole seconds. Zero if none
 /// is watched.
 pub fn runtime_stall(health: &Health) -> Duration {
-    let ticks = health.shared().stalled_ticks.get();
-    TICK * ticks.map_or(0, |ticks| ticks.load(Ordering::Relaxed))
+    TICK * health.shared().stalled_ticks.load(Ordering::Relaxed)
 }
 
-fn watch(
-    shared: &Weak<Shared>,
-    runtime: &Handle,
-    ticks: &AtomicU32,
-    logs: &SyncSender<PendingLogs>,
-) {
+fn watch(shared: &Weak<Shared>, runtime: &Handle, logs: &SyncSender<PendingLogs>) {
     let mut probe = runtime.spawn(async {});
     // The application may block while it starts. Those ticks do not count for the probes.
     let mut ticks_while_running = 0;
@@ -78,10 +74,10 @@ fn watch(
         }
         if probe.is_finished() {
             probe = runtime.spawn(async {});
-            ticks.store(0, Ordering::Relaxed);
+            shared.stalled_ticks.store(0, Ordering::Relaxed);
             ticks_while_running = 0;
         } else {
-            ticks.fetch_add(1, Ordering::Relaxed);
+            shared.stalled_ticks.fetch_add(1, Ordering::Relaxed);
             ticks_while_running += u32::from(lifecycle == Lifecycle::Running);
         }
         let stall = TICK * ticks_while_running;

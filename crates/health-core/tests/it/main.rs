@@ -36,6 +36,8 @@ mod registry;
 mod reporter;
 mod runs;
 mod scale;
+#[cfg(target_os = "linux")]
+mod shortage;
 mod staleness;
 mod storm;
 mod support;
