@@ -12,6 +12,7 @@ use std::{env, io};
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server::{ErrorKind, QueryFuture, Resolver, ServerError, connect_to_any};
+use health_core::integration::catch_panic;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -298,7 +299,8 @@ struct Connection {
     /// Dropped after the client, which ends the task.
     _stop: oneshot::Sender<()>,
     /// Reads and writes for the client.
-    task: Option<JoinHandle<Result<(), Error>>>,
+    /// Returns the error that has ended the connection, if any.
+    task: Option<JoinHandle<Option<Error>>>,
     uses_tls: bool,
 }
 
@@ -309,7 +311,7 @@ impl Session for Connection {
         // Only the task knows why the connection has ended.
         if result.as_ref().is_err_and(Error::is_closed)
             && let Some(task) = self.task.take()
-            && let Ok(Err(cause)) = task.await
+            && let Ok(Some(cause)) = task.await
         {
             result = Err(cause);
         }
@@ -342,8 +344,8 @@ impl Connection {
         let (client, connection) = config.connect(tls).await?;
 
         let (stop, mut stopped) = oneshot::channel();
-        #[allow(clippy::disallowed_methods, reason = "dropping `stop` ends the task")]
-        let task = tokio::spawn(async move {
+        // The client logs the server's notices, and the log may panic.
+        let drive = catch_panic(|| async move {
             let mut connection = pin!(connection);
             // The last poll sends `Terminate`. Without it, the server logs a broken connection.
             poll_fn(|cx| {
@@ -355,6 +357,8 @@ impl Connection {
             })
             .await
         });
+        #[allow(clippy::disallowed_methods, reason = "dropping `stop` ends the task")]
+        let task = tokio::spawn(async { drive.await.ok()?.err() });
 
         Ok(Self {
             client,

@@ -2,12 +2,14 @@
 
 use std::os::unix::fs::MetadataExt as _;
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ::sqlx::{Executor as _, postgres::PgPoolOptions};
 use health_cluster::{Store, StoreError, keys::LEADER};
+use health_core::integration::is_isolated;
 use health_postgres::PostgresStore;
 use health_testkit::cluster;
+use health_testkit::harness::alone;
 use health_testkit::log::Log;
 use health_testkit::postgres::{self, address};
 use health_testkit::proxy::Proxy;
@@ -81,6 +83,11 @@ async fn the_current_options_and_the_hook_of_an_sqlx_pool_apply() {
     postgres::end(server);
 }
 
+/// Makes the server send a warning, which the clients log.
+const WARN_ON_INSERT: &str = "CREATE FUNCTION warn() RETURNS trigger LANGUAGE plpgsql \
+    AS $$ BEGIN RAISE WARNING 'a warning'; RETURN NULL; END $$; \
+    CREATE TRIGGER warn AFTER INSERT ON health_cluster EXECUTE FUNCTION warn()";
+
 #[tokio::test]
 async fn a_panic_in_the_log_of_sqlx_is_caught() {
     let server = postgres::start().await;
@@ -89,13 +96,8 @@ async fn a_panic_in_the_log_of_sqlx_is_caught() {
     let store = PostgresStore::new(sqlx(&address("app", server.port), 1), "shop");
     store.get(LEADER).await.unwrap();
 
-    // sqlx logs the warnings of the server.
-    let trigger = "CREATE FUNCTION warn() RETURNS trigger LANGUAGE plpgsql \
-        AS $$ BEGIN RAISE WARNING 'a warning'; RETURN NULL; END $$; \
-        CREATE TRIGGER warn AFTER INSERT ON health_cluster EXECUTE FUNCTION warn()";
     let client = postgres::client(server.port).await;
-    run(&client, trigger).await;
-
+    run(&client, WARN_ON_INSERT).await;
     let error = log
         .broken_during(store.put(LEADER, None, b""))
         .await
@@ -104,6 +106,49 @@ async fn a_panic_in_the_log_of_sqlx_is_caught() {
 
     store.get(LEADER).await.unwrap();
     postgres::end(server);
+}
+
+/// Panics at the server's warning, and records whether `on_panic` would ignore that.
+struct PanickingLogger(OnceLock<bool>);
+
+impl log::Log for PanickingLogger {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        if record.args().to_string().contains("a warning") {
+            self.0.get_or_init(is_isolated);
+            panic!("the log is broken");
+        }
+    }
+
+    fn flush(&self) {}
+}
+
+#[test]
+fn a_panic_in_the_log_of_tokio_postgres_is_caught() {
+    #[tokio::main(flavor = "current_thread")]
+    async fn test() {
+        static LOGGER: PanickingLogger = PanickingLogger(OnceLock::new());
+        log::set_logger(&LOGGER).unwrap();
+        log::set_max_level(log::LevelFilter::Info);
+        let server = postgres::start().await;
+        let store = PostgresStore::connect(&address("app", server.port), "shop").unwrap();
+        store.get(LEADER).await.unwrap();
+
+        let client = postgres::client(server.port).await;
+        run(&client, WARN_ON_INSERT).await;
+        store.put(LEADER, None, b"").await.unwrap_err();
+        assert_eq!(LOGGER.0.get(), Some(&true));
+
+        store.get(LEADER).await.unwrap();
+        postgres::end(server);
+    }
+    alone(
+        "store::a_panic_in_the_log_of_tokio_postgres_is_caught",
+        test,
+    );
 }
 
 #[tokio::test]
