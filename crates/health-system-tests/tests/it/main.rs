@@ -1,5 +1,5 @@
 //! Runs the examples as processes, and checks their flags, output, responses and exit codes.
-#![cfg(unix)]
+#![cfg(target_os = "linux")]
 #![allow(
     clippy::indexing_slicing,
     clippy::unwrap_used,
