@@ -8,9 +8,7 @@ use health_checks::tls::{Tls, rustls};
 use health_core::{CheckExt, CheckStatus, Registration};
 use rustls::pki_types::pem::PemObject as _;
 
-use super::{
-    SHORT, assert_healthy, assert_times_out, assert_unhealthy, detail, nginx, raw, run_once,
-};
+use super::{assert_healthy, assert_times_out, assert_unhealthy, detail, nginx, raw, run_once};
 use crate::authority::{Authority, self_signed};
 use crate::harness::{Monitored, WAIT_LIMIT};
 use crate::server::{Server, free_port};
@@ -239,7 +237,7 @@ async fn a_server_without_tls_is_unhealthy() {
         (free_port(), "Connection refused"),
     ] {
         for check in both(port, &tls) {
-            let state = crate::harness::result(check.timeout(SHORT)).await;
+            let state = run_once(check).await;
             assert_unhealthy(&state, words);
         }
     }
