@@ -128,3 +128,20 @@ fn suspended() -> Duration {
 fn suspended() -> Duration {
     Duration::ZERO
 }
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use health_testkit::harness::alone_under;
+
+    use super::*;
+
+    #[test]
+    fn the_time_in_which_the_machine_was_suspended_counts() {
+        // In this time namespace, the machine seems to have been suspended for two days.
+        let arguments = ["--map-root-user", "--fork", "--time", "--boottime=172800"];
+        let test = "clock::tests::the_time_in_which_the_machine_was_suspended_counts";
+        alone_under("unshare", &arguments, test, || {
+            assert!(Clock::new().now() > Duration::from_secs(86_400));
+        });
+    }
+}

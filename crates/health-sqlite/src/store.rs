@@ -244,3 +244,19 @@ fn store_error(error: Error) -> StoreError {
 fn refused(error: ServerError) -> StoreError {
     StoreError::Refused(error.into_error(NAME))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn each_commit_is_synced_to_the_disk() {
+        const FULL: i64 = 2;
+        let directory = tempfile::tempdir().unwrap();
+        let mut connection = connect(&directory.path().join("store")).await.unwrap();
+
+        let setting = query_as("PRAGMA synchronous").fetch_one(&mut connection);
+        let (level,): (i64,) = setting.await.unwrap();
+        assert_eq!(level, FULL);
+    }
+}

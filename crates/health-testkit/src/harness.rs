@@ -237,7 +237,9 @@ pub fn alone_with_network_as_root(test: &str, body: impl FnOnce()) {
     alone_under("unshare", &["--mount", "--net"], test, body);
 }
 
-pub(crate) fn alone_under(program: &str, arguments: &[&str], test: &str, body: impl FnOnce()) {
+/// Like [`alone`], under a `program` such as `unshare`. The test is skipped with a message if that
+/// program fails.
+pub fn alone_under(program: &str, arguments: &[&str], test: &str, body: impl FnOnce()) {
     if std::env::var_os(ALONE).is_some() {
         return body();
     }

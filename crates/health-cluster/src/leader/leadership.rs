@@ -410,4 +410,29 @@ mod tests {
         }
         assert_eq!(leadership.term_state(1), TermState::Over);
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn work_is_dropped_when_its_term_expires_even_if_the_election_is_stuck() {
+        let clock = Arc::new(Clock::new());
+        let terms = TermPublisher::new(Arc::clone(&clock));
+        let until = clock.now() + Duration::from_secs(3);
+        terms.publish(Some(Term { epoch: 1, until }));
+
+        let work = sleep(Duration::from_secs(60));
+        let result = terms.leadership().during(1, work).await;
+        assert_eq!(result, Err(Halt::TermOver));
+        assert!(clock.now() < until + Duration::from_secs(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_term_ends_with_its_election() {
+        let terms = TermPublisher::new(Arc::new(Clock::new()));
+        let leadership = terms.leadership();
+        let until = Duration::MAX;
+        terms.publish(Some(Term { epoch: 1, until }));
+
+        drop(terms);
+        assert_eq!(leadership.epoch(), None);
+        assert_eq!(*leadership.watch().borrow(), None);
+    }
 }

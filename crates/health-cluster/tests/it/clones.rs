@@ -11,7 +11,7 @@ use std::time::Duration;
 use health_cluster::{Cluster, MemoryStore, Worker};
 use health_testkit::log::Log;
 use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
+use tokio::time::{advance, sleep, timeout};
 
 use super::faulty_store::{Fault, FaultyStore};
 use super::{LEASE, builder, join, node, spawn_endless, wait_for_leadership};
@@ -95,6 +95,34 @@ async fn two_leaders_never_work_at_once() {
             format!("a works, a {result}, b works, b succeeds")
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_that_wakes_after_the_lease_has_expired_does_not_act() {
+    let (_node, a) = join("a", &MemoryStore::new()).await;
+    let journal = Journal::default();
+    let notes = journal.clone();
+    let cluster = a.clone();
+    let added = spawn_endless(&a, "billing", TIMEOUT, move |worker, _| {
+        let notes = notes.clone();
+        let cluster = cluster.clone();
+        let bill = async move {
+            for _ in 0..1000 {
+                notes.note(format!("leads: {}", cluster.is_leader()));
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        let task = worker.clone();
+        tokio::spawn(async move { task.attempt("bill", bill).await });
+        worker.stopped()
+    });
+    added.unwrap();
+    sleep(SECOND / 2).await;
+
+    // As after a suspension, all timers are due at once, and the task's is the first.
+    advance(LEASE * 2).await;
+    sleep(SECOND).await;
+    assert_eq!(journal.entries(), "leads: true");
 }
 
 #[tokio::test(start_paused = true)]

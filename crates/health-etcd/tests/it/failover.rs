@@ -88,6 +88,17 @@ async fn checks_pass_while_a_member_has_no_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_a_quorum_serves_no_stale_record() {
+    let [isolated, peers @ ..] = start_three().await;
+    let servers = [isolated];
+    let store = EtcdStore::new(dedicated(&servers), "shop");
+    store.get("leader").await.unwrap();
+
+    drop(peers);
+    store.get("leader").await.unwrap_err();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_leader_keeps_its_epoch_while_any_member_is_frozen() {
     let servers = start_three().await;
     servers[0].suspend();

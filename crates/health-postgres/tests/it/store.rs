@@ -5,7 +5,8 @@ use std::process::Command;
 use std::sync::{Arc, OnceLock};
 
 use ::sqlx::{Executor as _, postgres::PgPoolOptions};
-use health_cluster::{Store, StoreError, keys::LEADER};
+use health_cluster::keys::{JOBS, LEADER, MEMBERS};
+use health_cluster::{Store, StoreError};
 use health_core::integration::is_isolated;
 use health_postgres::PostgresStore;
 use health_testkit::cluster;
@@ -331,6 +332,25 @@ async fn a_leader_that_was_replaced_cannot_write() {
     // The old leader waits for the transaction of the new one.
     let (fenced, ()) = tokio::join!(old.execute(FENCE, &[&1_i64]), run(&new, "COMMIT"));
     assert_eq!(fenced.unwrap(), 0);
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn only_a_heartbeat_is_committed_asynchronously() {
+    let server = postgres::start().await;
+    let store = PostgresStore::connect(&address("app", server.port), "shop").unwrap();
+    store.get(LEADER).await.unwrap();
+    let client = postgres::client(server.port).await;
+    let constraint = "ALTER TABLE health_cluster ADD CONSTRAINT is_durable \
+        CHECK (current_setting('synchronous_commit') <> 'off')";
+    run(&client, constraint).await;
+
+    store.put(LEADER, None, b"").await.unwrap();
+    store.put(&format!("{JOBS}mail"), None, b"").await.unwrap();
+
+    let heartbeat = format!("{MEMBERS}a");
+    let error = store.put(&heartbeat, None, b"").await.unwrap_err();
+    assert!(error.to_string().contains("is_durable"), "{error}");
     postgres::end(server);
 }
 
