@@ -5,6 +5,7 @@ mod client_certificate;
 mod dns;
 mod hostile;
 mod http;
+mod impostor;
 mod leaks;
 mod lent_client;
 mod nginx;

@@ -13,6 +13,7 @@ use health_http::admin::{AdminError, AdminServer};
 use health_postgres::PostgresStore;
 use health_testkit::authority::Authority;
 use health_testkit::harness::until;
+use health_testkit::log::Log;
 use health_testkit::postgres;
 use health_testkit::server::{Server, free_port};
 use tempfile::TempDir;
@@ -337,6 +338,7 @@ async fn maintenance_works_without_a_cluster_and_does_not_override_the_file() {
     let node = Node::new("a");
     node.expect("admin", "maintenance on URL --member b", 1, "other members");
     node.expect("admin", "maintenance off URL --for 1s", 2, "--for");
+    node.expect("viewer", "maintenance on URL", 1, "requires the role");
 
     node.expect("admin", "maintenance on URL", 0, "operator");
     assert!(!node.is_ready());
@@ -430,4 +432,52 @@ async fn tokens_cross_the_network_only_with_verified_tls() {
     node.expect("admin", "maintenance on URL", 1, "certificate");
     node.expect("admin", "maintenance on URL --ca-file ca", 0, "");
     node.expect("admin", "maintenance off URL --insecure", 0, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_is_sent_unencrypted_only_to_loopback_or_with_insecure() {
+    let mut node = Node::new("a");
+    let server = node.server().serve("127.0.0.1:0").unwrap();
+    let port = server.local_addr().tcp().unwrap().port();
+
+    node.url = format!("http://127.0.0.1:{port}");
+    node.expect("admin", "maintenance on URL", 0, "");
+
+    // These hosts do not count as loopback, although a connection would stay on this machine.
+    for host in ["shop.localhost", "0.0.0.0"] {
+        node.url = format!("http://{host}:{port}");
+        node.expect("admin", "maintenance off URL", 2, "unencrypted");
+    }
+    node.expect("admin", "maintenance off URL --insecure", 0, "");
+}
+
+/// Its `step-down` command fails with a password.
+struct QuotesPassword;
+
+impl Extension for QuotesPassword {
+    fn commands(&self) -> Vec<extension::Command> {
+        let fail = |_, _: serde_json::Value| async {
+            Err::<(), _>(extension::CommandError::new("password=hunter2"))
+        };
+        vec![extension::Command::new("step-down", Role::Operator, fail)]
+    }
+}
+
+#[tokio::test]
+async fn passwords_in_arguments_and_errors_are_redacted() {
+    let log = Log::default();
+    let _capture = log.capture();
+    let node = Node::new("a");
+    node.health.attach("quotes", QuotesPassword).unwrap();
+
+    // The server needs this thread, whose log is captured.
+    let commands = tokio::task::spawn_blocking(move || {
+        node.expect("admin", "maintenance on URL --reason token=hunter2", 0, "");
+        node.expect("admin", "step-down URL", 1, "password=***");
+    });
+    commands.await.unwrap();
+
+    let text = log.lines_with("audit").concat();
+    assert!(text.contains("token=***") && text.contains("password=***"));
+    assert!(!text.contains("hunter2"), "{text}");
 }

@@ -335,6 +335,42 @@ mod tests {
     }
 
     #[test]
+    fn each_field_is_signed() {
+        let keys = [AuditKey::new(b"key")];
+        let edits: [fn(&mut Entry); 7] = [
+            |entry| entry.previous.push('x'),
+            |entry| entry.action.id.push('x'),
+            |entry| entry.action.member.push('x'),
+            |entry| entry.action.what.push('x'),
+            |entry| entry.action.result.push('x'),
+            |entry| entry.action.summary.action.push('x'),
+            |entry| entry.action.summary.subject.push('x'),
+        ];
+        for edit in edits {
+            let mut log = log(1);
+            edit(&mut log.get_mut(&0).unwrap()[0]);
+            let error = verify(&log, &keys, None).unwrap_err();
+            assert_eq!(error, "entry 1 was changed");
+        }
+    }
+
+    #[test]
+    fn a_signed_entry_of_another_log_breaks_the_chain() {
+        let keys = [AuditKey::new(b"key")];
+        let mut other = Segments::new();
+        let action = Action {
+            who: "ann".to_owned(),
+            ..Action::default()
+        };
+        append(&mut other, [action], &keys[0]);
+
+        let mut log = log(2);
+        log.get_mut(&0).unwrap()[0] = other[&0][0].clone();
+        let error = verify(&log, &keys, None).unwrap_err();
+        assert!(error.starts_with("entry 2 does not follow"), "{error}");
+    }
+
+    #[test]
     fn entries_of_a_former_key_are_reported_and_hide_no_edit() {
         let mut log = log(3);
         let keys = [b"key", b"new"].map(|secret| AuditKey::new(secret));

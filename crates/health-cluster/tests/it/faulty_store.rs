@@ -20,6 +20,8 @@ pub(crate) enum Fault {
     RefusesJobs,
     /// Only the lease cannot be written.
     RefusesLease,
+    /// A write of a key with this prefix fails, and its error has a password.
+    QuotesPassword(&'static str),
     Panics,
     /// The client logs each write of a key with this prefix.
     Logs(&'static str),
@@ -95,6 +97,9 @@ impl FaultyStore {
         match fault {
             Fault::RefusesJobs if key.starts_with(keys::JOBS) => denied(),
             Fault::RefusesLease if key == keys::LEADER => denied(),
+            Fault::QuotesPassword(prefix) if key.starts_with(prefix) => {
+                Err(StoreError::Unavailable("password=hunter2".into()))
+            }
             Fault::CrashesWriter(prefix) if key.starts_with(prefix) => {
                 Err(StoreError::Refused(Unprintable.into()))
             }

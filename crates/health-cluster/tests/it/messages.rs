@@ -1,10 +1,12 @@
 //! Errors read as sentences, and each event takes one line of the log.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::future::pending;
 use std::time::Duration;
 
-use health_cluster::{Cluster, Job, MemoryStore, StoreError};
+use health_cluster::{Cluster, Discovery, Job, MemoryStore, StoreError, keys};
+use health_core::{BoxError, async_trait};
 use health_testkit::log::Log;
 use tokio::time::sleep;
 
@@ -219,4 +221,46 @@ async fn a_member_that_leaves_takes_its_check_along_without_a_warning() {
     sleep(LEASE * 20).await;
     assert_eq!(health.report().status, health_core::NodeStatus::Healthy);
     assert_eq!(log.text(), "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_password_in_the_error_of_a_store_is_neither_logged_nor_shown() {
+    for prefix in [keys::LEADER, keys::MEMBERS, keys::JOBS] {
+        let log = Log::default();
+        let _captured = log.capture();
+        let store = FaultyStore::default();
+        let cluster = builder(&node("a")).join(store.clone()).await.unwrap();
+        wait_for_leadership(&cluster).await;
+
+        store.set(Fault::QuotesPassword(prefix));
+        let job = Job::every("import", LEASE, |_| async {});
+        cluster.spawn_job(job.timeout(LEASE)).unwrap();
+        sleep(LEASE * 5).await;
+
+        let text = log.text() + &serde_json::to_string(&cluster.state()).unwrap();
+        assert!(
+            text.contains("password=***") && !text.contains("hunter2"),
+            "{text}"
+        );
+    }
+}
+
+struct Directory;
+
+#[async_trait]
+impl Discovery for Directory {
+    async fn members(&self) -> Result<BTreeSet<String>, BoxError> {
+        Err("password=hunter2".into())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_password_in_the_error_of_a_discovery_is_not_logged() {
+    let log = Log::default();
+    let _captured = log.capture();
+    let (_node, cluster) = join("a", &MemoryStore::new()).await;
+
+    cluster.expect_members(Directory);
+    sleep(LEASE).await;
+    assert_one_line(&log, "cannot look up", &["password=***"]);
 }

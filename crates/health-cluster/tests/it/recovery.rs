@@ -97,6 +97,26 @@ async fn a_faulty_action_harms_nothing() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_password_in_the_error_of_an_action_is_not_logged() {
+    let log = Log::default();
+    let _captured = log.capture();
+    let (health, cluster) = join("a", &MemoryStore::new()).await;
+    health
+        .register(check_fn("memory", |_| async { false }))
+        .unwrap();
+
+    let fails = Recovery::on_exhaustion("memory", |_| async { Err("password=hunter2".into()) });
+    cluster.register_recovery(fails).unwrap();
+    sleep(MINUTE).await;
+
+    let text = log.text();
+    assert!(
+        text.contains("password=***") && !text.contains("hunter2"),
+        "{text}"
+    );
+}
+
 /// Requests with this median latency.
 struct Requests(Duration);
 

@@ -429,6 +429,7 @@ mod tests {
             ("?access_token=abc&y=2", "?access_token=***&y=2"),
             ("Authorization: Bearer abcdefgh.ijk", "Authorization: ***"),
             ("Authorization: ApiKey hunter2", "Authorization: ***"),
+            ("Authorization: Custom sesame", "Authorization: ***"),
             (
                 "password: Some(\"hunter2\"), port: 1",
                 "password: Some(\"***\"), port: 1",

@@ -55,11 +55,18 @@ async fn check_and_list_report_probes_and_groups() {
     db.set_unhealthy("down");
     health.start().unwrap();
     let (address, _stop, _) = serve(&health, &Orders::default());
-    let services = ["", "liveness", "shop.v1.Orders", "unknown"];
+    // The name of a check stays private.
+    let services = ["", "liveness", "shop.v1.Orders", "unknown", "db"];
     let checked = Client::start(address, "check", &services).collect::<Vec<_>>();
     assert_eq!(
         checked,
-        ["NOT_SERVING", "SERVING", "NOT_SERVING", "NOT_FOUND"]
+        [
+            "NOT_SERVING",
+            "SERVING",
+            "NOT_SERVING",
+            "NOT_FOUND",
+            "NOT_FOUND"
+        ]
     );
     let listed = Client::start(address, "list", &[]).collect::<Vec<_>>();
     let expected = [

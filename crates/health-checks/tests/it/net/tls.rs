@@ -131,6 +131,14 @@ async fn the_certificate_of_the_server_may_be_the_root() {
 }
 
 #[tokio::test]
+async fn a_certificate_that_is_the_root_still_expires() {
+    let identity = Authority::new().issue("localhost", -4);
+    let tls = Tls::with_roots_pem(&identity.certificate).unwrap();
+    let server = nginx::secure(&identity, OK);
+    assert_unhealthy(&run_once(https(server.port, &tls)).await, "expired");
+}
+
+#[tokio::test]
 async fn a_self_signed_certificate_of_openssl_may_be_the_root() {
     // `openssl` marks it as that of an authority (CA:TRUE).
     let server = Server::start(|directory, port| {

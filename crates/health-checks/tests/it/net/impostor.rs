@@ -1,0 +1,83 @@
+//! A server that has copied a certificate is refused, because it lacks the key.
+
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::process::Command;
+use std::sync::Arc;
+
+use health_checks::http::HttpCheck;
+use health_checks::tls::{Tls, rustls};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
+use rustls::{ServerConfig, ServerConnection, StreamOwned, SupportedProtocolVersion};
+
+use super::{assert_unhealthy, raw, run_once};
+use crate::authority::{Authority, Identity, self_signed};
+
+/// Starts a server that presents `certificate` and signs with `key`, even if they do not belong
+/// together. Returns its URL.
+fn serve(version: &'static SupportedProtocolVersion, certificate: &str, key: &str) -> String {
+    let provider = rustls::crypto::ring::default_provider();
+    let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap();
+    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
+    let key = provider.key_provider.load_private_key(key).unwrap();
+    let identity = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));
+    let config = ServerConfig::builder_with_provider(provider.into())
+        .with_protocol_versions(&[version])
+        .unwrap()
+        .with_no_client_auth()
+        .with_cert_resolver(Arc::new(identity));
+
+    let config = Arc::new(config);
+    let port = raw::serve(move |stream| {
+        let session = ServerConnection::new(config.clone()).unwrap();
+        let mut stream = StreamOwned::new(session, stream);
+        let _ = stream.read(&mut [0; 4096]);
+        let _ = stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n");
+    });
+    format!("https://localhost:{port}/")
+}
+
+/// A self-signed certificate without extensions. OpenSSL before 3.2 gives it X.509 version 1.
+fn version_1() -> Identity {
+    let directory = tempfile::tempdir().unwrap();
+    let key = self_signed("localhost").key;
+    fs::write(directory.path().join("key"), &key).unwrap();
+
+    let output = Command::new("openssl")
+        .args(["x509", "-new", "-key", "key", "-subj", "/CN=localhost"])
+        .current_dir(&directory)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let certificate = String::from_utf8(output.stdout).unwrap();
+    Identity { certificate, key }
+}
+
+#[tokio::test]
+async fn a_server_must_have_the_key_of_its_certificate() {
+    let authority = Authority::new();
+    let trusting = Tls::with_roots_pem(&authority.root).unwrap();
+    let other_key = self_signed("localhost").key;
+
+    // Channel binding relies on the key even if the certificate is not verified.
+    for (identity, tls) in [
+        (authority.issue("localhost", 60), trusting),
+        (self_signed("localhost"), Tls::not_verified()),
+        (version_1(), Tls::not_verified()),
+    ] {
+        for version in [&TLS12, &TLS13] {
+            let check = |key| {
+                let url = serve(version, &identity.certificate, key);
+                HttpCheck::new(&url).tls(tls.clone())
+            };
+            let genuine = run_once(check(&identity.key)).await;
+            assert!(genuine.message().contains("returned 204"), "{genuine:?}");
+
+            assert_unhealthy(&run_once(check(&other_key)).await, "BadSignature");
+        }
+    }
+}
