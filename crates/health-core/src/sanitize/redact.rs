@@ -429,7 +429,6 @@ mod tests {
             ("?access_token=abc&y=2", "?access_token=***&y=2"),
             ("Authorization: Bearer abcdefgh.ijk", "Authorization: ***"),
             ("Authorization: ApiKey hunter2", "Authorization: ***"),
-            ("Authorization: Custom sesame", "Authorization: ***"),
             (
                 "password: Some(\"hunter2\"), port: 1",
                 "password: Some(\"***\"), port: 1",
@@ -494,6 +493,7 @@ mod tests {
             ),
             ("x-auth-token: Bearer hunter2", "x-auth-token: ***"),
             ("DD-API-KEY: hunter2", "DD-API-KEY: ***"),
+            ("Authorization: Custom sesame", "Authorization: ***"),
         ] {
             assert_eq!(Redaction::default().text(text), expected);
         }

@@ -55,6 +55,7 @@ async fn check_and_list_report_probes_and_groups() {
     db.set_unhealthy("down");
     health.start().unwrap();
     let (address, _stop, _) = serve(&health, &Orders::default());
+
     // The name of a check stays private.
     let services = ["", "liveness", "shop.v1.Orders", "unknown", "db"];
     let checked = Client::start(address, "check", &services).collect::<Vec<_>>();
@@ -68,6 +69,7 @@ async fn check_and_list_report_probes_and_groups() {
             "NOT_FOUND"
         ]
     );
+
     let listed = Client::start(address, "list", &[]).collect::<Vec<_>>();
     let expected = [
         " NOT_SERVING",
