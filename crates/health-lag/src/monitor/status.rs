@@ -42,7 +42,8 @@ pub struct FollowerStatus {
     /// throttle compare it with their limit.
     #[serde(serialize_with = "optional_seconds", rename = "lag_at_most_seconds")]
     pub lag_at_most: Option<Duration>,
-    /// The lag that the regression predicts, 60 s ahead by default; `None` if the lag is not known.
+    /// The predicted lag, 60 s ahead by default; `None` if the lag is not known. While a backlog
+    /// [drains](crate#after-a-bulk-write), the lag may be higher before then.
     pub predicted: Option<Forecast>,
     /// The evidence on which the lag is based; `None` before the first sample.
     pub evidence: Option<Evidence>,
@@ -64,7 +65,8 @@ pub struct FollowerStatus {
     /// `leader_per_second`.
     pub applied_per_second: Option<f64>,
     /// The growth of the lag in seconds per second. It is negative if the lag shrinks, 0 unless the
-    /// samples clearly show a change, and `None` if the lag is unknown.
+    /// samples clearly show a change, and `None` if the lag is unknown. After a bulk write it is
+    /// about 1, even while the backlog shrinks.
     pub growth: Option<f64>,
     /// The time for which the follower has been behind without progress; `None` if it is not
     /// behind.
@@ -92,11 +94,17 @@ pub struct FollowerStatus {
     #[serde(serialize_with = "seconds", rename = "critical_seconds")]
     pub critical: Duration,
     /// The time until the lag reaches the critical limit, at the current rate.
+    ///
+    /// A backlog that [drains](crate#after-a-bulk-write) rules out a breach if the lag would stay
+    /// below the limit even for a follower that is 20 % slower. In a close case, the breach can
+    /// therefore lie after [`catch_up`](Self::catch_up).
     pub breach: Crossing,
     /// Whether the lag has reached the warning limit, and is predicted to reach the critical limit
-    /// within the [horizon](crate::LagOptions::horizon).
+    /// within the [horizon](crate::LagOptions::horizon). It is `false` while the
+    /// [`level`](Self::level) is critical.
     pub breach_predicted: bool,
-    /// The time until the follower has caught up, at the current rate.
+    /// The time until the follower has caught up, at the current rate. While a backlog
+    /// [drains](crate#after-a-bulk-write), this is known even if the lag still grows.
     ///
     /// It is unknown while the lag is only a lower bound because the leader's recorded positions do
     /// not reach back to the follower's, as in a new monitor.
@@ -105,6 +113,9 @@ pub struct FollowerStatus {
     pub samples: u64,
     #[serde(skip)]
     pub(crate) is_stuck: bool,
+    /// Whether the prediction is based on a backlog that drains.
+    #[serde(skip)]
+    pub(crate) is_draining: bool,
     /// Whether the follower may be arbitrarily far behind, and is not delayed on purpose.
     #[serde(skip)]
     pub(crate) blocks_first_pass: bool,
@@ -164,6 +175,7 @@ impl FollowerStatus {
             catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
             samples: tracker.samples,
             is_stuck: tracker.state.is_stuck,
+            is_draining: tracker.trend().is_some_and(Trend::is_draining),
             blocks_first_pass: last.is_some_and(|last| last.is_incomplete)
                 && policy.delay.is_zero(),
             stop: tracker.state.stop,

@@ -6,6 +6,7 @@ use health_core::CheckStatus;
 use health_core::extension::{Field, Row, Section, Series};
 
 use crate::monitor::LagMonitor;
+use crate::monitor::explain::DisplayDuration;
 use crate::monitor::status::FollowerStatus;
 use crate::node::check::{failing_sources, health_status, worst_first};
 use crate::predict::forecast::{Crossing, Forecast};
@@ -48,7 +49,7 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
         row = row.field("lag", Field::Seconds(lag.as_secs_f64()));
     }
     if let Some(predicted) = status.predicted {
-        row = row.field("predicted", Field::Seconds(predicted.lag.as_secs_f64()));
+        row = row.field("predicted", prediction(status, predicted));
     }
 
     let points: Vec<_> = status
@@ -84,6 +85,17 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
     }
 }
 
+/// A low prediction beside a breach would look like a contradiction, so it mentions the peak.
+fn prediction(status: &FollowerStatus, predicted: Forecast) -> Field {
+    let is_breach_first =
+        matches!(status.breach, Crossing::In { likely, .. } if likely < predicted.horizon);
+    if status.is_draining && is_breach_first && predicted.lag < status.critical {
+        Field::Text(format!("{} after a peak", DisplayDuration(predicted.lag)))
+    } else {
+        Field::Seconds(predicted.lag.as_secs_f64())
+    }
+}
+
 /// Whether both the lag and its prediction are zero.
 fn stays_caught_up(status: &FollowerStatus) -> bool {
     match (status.lag_duration(), status.predicted) {
@@ -92,12 +104,14 @@ fn stays_caught_up(status: &FollowerStatus) -> bool {
     }
 }
 
-/// Explains the status without the values that have a column. A lag stays if its number alone would
-/// mislead.
+/// Explains the status without the values that have a column. A lag or a breach stays if its number
+/// alone would mislead.
 fn message(status: &FollowerStatus) -> String {
     let mut rest = status.clone();
     rest.predicted = None;
-    rest.breach = Crossing::Unknown;
+    if !status.catches_up_before_breach() {
+        rest.breach = Crossing::Unknown;
+    }
     if status.is_proven() && status.behind != Some(0) {
         rest.lag = None;
     }
@@ -181,6 +195,34 @@ mod tests {
             panic!("no breach is forecast: {:?}", rows[0]);
         };
         assert!((left - 10.0).abs() < 1.0, "{left}");
+    }
+
+    /// The leader writes 100 positions per second, and the follower applies 1,000. The row is that
+    /// of 10 s after the bulk write.
+    fn row_after_bulk_write(size: u64) -> Row {
+        let monitor = LagMonitor::new(&health_core::Health::new()).unwrap();
+        let follower = monitor.register("a", None, Duration::ZERO).unwrap();
+        follower.push_at(secs(0), Sample::new(0, 0)).unwrap();
+        for second in 1..=10 {
+            let sample = Sample::new(size + 100 * second, 1_000 * second);
+            follower.push_at(secs(second), sample).unwrap();
+        }
+        section(&monitor, secs(10)).rows.remove(0)
+    }
+
+    #[test]
+    fn the_columns_agree_with_the_message_after_a_bulk_write() {
+        let after_a_peak = Field::Text("0 ms after a peak".to_owned());
+        for (size, predicted, has_breach, ending) in [
+            (15_000, Field::Seconds(0.0), false, "in 6.7 s (5–9 s)"),
+            (27_000, after_a_peak.clone(), true, "if it slows down"),
+            (45_000, after_a_peak, true, "catches up in 40 s (31–51 s)"),
+        ] {
+            let row = row_after_bulk_write(size);
+            assert_eq!(field(&row, "predicted"), Some(&predicted), "{size}");
+            assert_eq!(field(&row, "critical in").is_some(), has_breach, "{size}");
+            assert!(row.message.ends_with(ending), "{}", row.message);
+        }
     }
 
     fn has_interval(row: &Row) -> bool {

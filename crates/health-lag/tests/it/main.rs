@@ -14,6 +14,7 @@ mod acting;
 mod alerts;
 mod attached;
 mod broken_log;
+mod bulk_writes;
 mod check;
 mod custom_source;
 mod epochs;
