@@ -169,6 +169,50 @@ fn tables_have_no_empty_columns_and_readable_times() {
     });
 }
 
+#[test]
+fn a_long_message_breaks_neither_a_short_name_nor_a_legend_entry() {
+    let served = Served::new(|service| service);
+    let mut series = Series::new("s", vec![[-30.0, 0.0], [0.0, 12.0]]);
+    series.forecast = vec![[60.0, 0.0, 0.0, 72.0]];
+    let row = Row::new("orders_standby_1")
+        .status(CheckStatus::Unhealthy)
+        .field("leader", Field::Text("orders_primary_1".to_owned()))
+        .field("lag", Field::Seconds(12.0))
+        .field("predicted", Field::Text("0 ms after a peak".to_owned()))
+        .field("lag over time", Field::Series(series))
+        .field("critical in", Field::Seconds(18.0))
+        .message("growing 0.98 s/s, but the backlog shrinks, catches up in 38 s (30–49 s)");
+    served.health.attach("lag", Rows(vec![row])).unwrap();
+
+    browse(async |browser| {
+        browser.set_width(1300).await;
+        browser.open_page(&served.address).await;
+        browser
+            .until("window.innerWidth === 1300 && document.querySelector('.key.interval')")
+            .await;
+
+        let lines =
+            "[...document.querySelectorAll('.card tbody th, [data-name=leader]')].map((it) => {
+            const text = new Range();
+            text.selectNodeContents(it);
+            return text.getClientRects().length;
+        })";
+        assert_eq!(browser.eval(lines).await, json!([1, 1]));
+
+        let beside_label = "[...document.querySelectorAll('.key')].map((it) => {
+            const label = new Range();
+            label.selectNode(it.nextSibling);
+            const swatch = it.getBoundingClientRect();
+            return [...label.getClientRects()].every((line) => line.top < swatch.bottom && swatch.top < line.bottom);
+        })";
+        assert_eq!(browser.eval(beside_label).await, json!([true, true, true]));
+
+        let fits =
+            "[...document.querySelectorAll('.card')].map((it) => it.scrollWidth <= it.clientWidth)";
+        assert_eq!(browser.eval(fits).await, json!([true]));
+    });
+}
+
 /// Both PostgreSQL sources watch a standby whose replay is paused, which fills every column.
 #[test]
 fn nothing_in_the_lag_table_is_cut_off() {
