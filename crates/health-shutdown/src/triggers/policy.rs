@@ -18,9 +18,13 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 /// service's supervisor restarts a process that cannot recover by itself.
 ///
 /// The policy covers every critical check and reporter, including missed heartbeats. A failure that
-/// a cluster's budget keeps ready does not count. Maintenance suspends the policy, and the time of
-/// a failure starts again when the maintenance ends. A failed worker still ends the process. A node
-/// is not restarted for waiting until its lag is known, or for its cluster's shared configuration.
+/// a cluster's budget keeps ready does not count. A node is not restarted for waiting until its lag
+/// is known, or for its cluster's shared configuration.
+///
+/// Maintenance and an unfinished [startup task](crate::Shutdown::spawn_startup) suspend the policy,
+/// and the time of a failure starts again afterwards. The policy therefore does not end a start
+/// that hangs: that takes a timeout in the task, or the startup probe. A failed worker or startup
+/// task still ends the process.
 ///
 /// A policy cannot act while the tokio runtime is blocked, so it also has a thread watch the
 /// runtime. If the runtime of a running node stalls for 3 s, readiness fails; after 10 s liveness
@@ -113,7 +117,8 @@ impl CriticalPolicy {
 
     /// Sets how long after the node's start no check can begin a shutdown. The default is zero.
     ///
-    /// Use it if checks are expected to fail while the service warms up.
+    /// Use it if checks are expected to fail during a warm-up that is no
+    /// [startup task](crate::Shutdown::spawn_startup).
     pub fn grace(mut self, time: Duration) -> Self {
         self.grace = time;
         self
