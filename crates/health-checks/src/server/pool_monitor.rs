@@ -16,7 +16,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use health_core::integration::lock;
+use health_core::integration::{catch_panic, lock};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -233,7 +233,8 @@ async fn ping(pool: Arc<dyn Pool>, state: watch::Sender<State>, query_timeout: D
     // A pool may test or open a connection while the ping waits, and that can hang.
     let limit = state.borrow().progress.timeout;
     let start = clock::instant();
-    if let Ok(Ok(())) = timeout(limit, pool.ping(query_timeout)).await {
+    let response = catch_panic(|| timeout(limit, pool.ping(query_timeout))).await;
+    if let Ok(Ok(Ok(()))) = response {
         let latency = clock::instant().saturating_duration_since(start);
         state.send_modify(|state| state.record_ping(latency));
     }
@@ -244,6 +245,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
     use async_trait::async_trait;
+    use health_core::integration::is_isolated;
 
     use super::super::pool::Login;
     use super::*;
@@ -386,6 +388,33 @@ mod tests {
             *lock(&pool.delay) = queue;
             assert_eq!(fail(&monitor, FULL).await, expected);
         }
+    }
+
+    /// A pool whose pings panic, but only where `on_panic` ignores that.
+    struct BrokenLog;
+
+    #[async_trait]
+    impl Pool for BrokenLog {
+        fn has_connections(&self) -> bool {
+            true
+        }
+
+        async fn ping(&self, _: Duration) -> Result<(), ServerError> {
+            assert!(!is_isolated(), "the log is broken");
+            Ok(())
+        }
+
+        fn login(&self) -> Option<Login> {
+            None
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_panic_in_a_ping_counts_neither_for_on_panic_nor_as_a_response() {
+        let monitor = PoolMonitor::new(Some(Arc::new(BrokenLog)));
+        fail(&monitor, FULL).await;
+        sleep(RUN).await;
+        assert!(!monitor.state.borrow().progress.has_responded());
     }
 
     #[tokio::test(start_paused = true)]
