@@ -48,9 +48,6 @@ pub(crate) async fn resolve(
 
 /// Connects to the first address of `endpoint` that accepts the connection. `prepare` sets the
 /// options of each socket. Cancel safe.
-///
-/// Each address gets an equal share of the remaining time, so that the next one is tried if one
-/// drops packets.
 pub(crate) async fn connect(
     resolver: &Resolver,
     endpoint: &Endpoint,
@@ -58,6 +55,17 @@ pub(crate) async fn connect(
     deadline: Instant,
 ) -> io::Result<(TcpStream, SocketAddr)> {
     let addresses = resolve(resolver, endpoint.host(), endpoint.port(), deadline).await?;
+    try_in_turn(&addresses, endpoint, prepare, deadline).await
+}
+
+/// Each address gets an equal share of the remaining time, so that the next one is tried if one
+/// drops packets.
+async fn try_in_turn(
+    addresses: &[SocketAddr],
+    endpoint: &Endpoint,
+    prepare: fn(&TcpSocket),
+    deadline: Instant,
+) -> io::Result<(TcpStream, SocketAddr)> {
     let mut last_error = io::Error::other("the name has no address");
     for (tried, &address) in addresses.iter().enumerate() {
         let now = clock::instant();
@@ -83,4 +91,42 @@ pub(crate) async fn connect(
         };
     }
     Err(last_error)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::cell::RefCell;
+    use std::net::Ipv4Addr;
+
+    use tokio::io::unix::AsyncFd;
+
+    use super::*;
+
+    thread_local! {
+        static ATTEMPTS: RefCell<Vec<Instant>> = RefCell::default();
+    }
+
+    #[tokio::test]
+    async fn silent_addresses_share_the_time() {
+        // A listener with a full queue drops packets, as a firewall does.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let listener = socket.listen(0).unwrap();
+        let address = listener.local_addr().unwrap();
+        let _queued = TcpStream::connect(address).await.unwrap();
+        let listener = AsyncFd::new(listener.into_std().unwrap()).unwrap();
+        listener.readable().await.unwrap().retain_ready();
+
+        tokio::time::pause();
+        let start = clock::instant();
+        let endpoint = Endpoint::parse("db:5432").unwrap();
+        let record = |_: &TcpSocket| ATTEMPTS.with_borrow_mut(|all| all.push(clock::instant()));
+        let deadline = start + Duration::from_secs(6);
+        let result = try_in_turn(&[address; 3], &endpoint, record, deadline).await;
+
+        assert_eq!(result.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        let attempts = ATTEMPTS.take().into_iter();
+        let seconds: Vec<_> = attempts.map(|at| (at - start).as_secs()).collect();
+        assert_eq!(seconds, [0, 2, 4]);
+    }
 }
