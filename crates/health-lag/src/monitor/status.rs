@@ -96,8 +96,8 @@ pub struct FollowerStatus {
     /// The time until the lag reaches the critical limit, at the current rate.
     ///
     /// A backlog that [drains](crate#after-a-bulk-write) rules out a breach if the lag would stay
-    /// below the limit even for a follower that is 20 % slower. In a close case, the breach can
-    /// therefore lie after [`catch_up`](Self::catch_up).
+    /// below the limit even for a follower that is 20 % slower. In a close case, a breach therefore
+    /// lies ahead although the [predicted](Self::predicted) lag never reaches the limit.
     pub breach: Crossing,
     /// Whether the lag has reached the warning limit, and is predicted to reach the critical limit
     /// within the [horizon](crate::LagOptions::horizon). It is `false` while the
@@ -116,6 +116,9 @@ pub struct FollowerStatus {
     /// Whether the prediction is based on a backlog that drains.
     #[serde(skip)]
     pub(crate) is_draining: bool,
+    /// Whether the breach lies ahead only if the follower slows down during that drain.
+    #[serde(skip)]
+    pub(crate) is_breach_conditional: bool,
     /// Whether the follower may be arbitrarily far behind, and is not delayed on purpose.
     #[serde(skip)]
     pub(crate) blocks_first_pass: bool,
@@ -176,6 +179,9 @@ impl FollowerStatus {
             samples: tracker.samples,
             is_stuck: tracker.state.is_stuck,
             is_draining: tracker.trend().is_some_and(Trend::is_draining),
+            is_breach_conditional: tracker
+                .trend()
+                .is_some_and(|trend| trend.is_breach_conditional(policy.critical)),
             blocks_first_pass: last.is_some_and(|last| last.is_incomplete)
                 && policy.delay.is_zero(),
             stop: tracker.state.stop,

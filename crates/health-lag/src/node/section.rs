@@ -77,6 +77,8 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
     }
 
     match status.breach {
+        // The message has this breach, with its condition.
+        _ if status.is_breach_conditional => row,
         Crossing::In { likely, .. } => {
             row.field("critical in", Field::Seconds(likely.as_secs_f64()))
         }
@@ -87,10 +89,13 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
 
 /// A low prediction beside a breach would look like a contradiction, so it mentions the peak.
 fn prediction(status: &FollowerStatus, predicted: Forecast) -> Field {
-    let is_breach_first =
-        matches!(status.breach, Crossing::In { likely, .. } if likely < predicted.horizon);
+    let is_breach_first = !status.is_breach_conditional
+        && matches!(status.breach, Crossing::In { likely, .. } if likely < predicted.horizon);
     if status.is_draining && is_breach_first && predicted.lag < status.critical {
-        Field::Text(format!("{} after a peak", DisplayDuration(predicted.lag)))
+        Field::Text(format!(
+            "falls to {} after a peak",
+            DisplayDuration(predicted.lag)
+        ))
     } else {
         Field::Seconds(predicted.lag.as_secs_f64())
     }
@@ -109,7 +114,7 @@ fn stays_caught_up(status: &FollowerStatus) -> bool {
 fn message(status: &FollowerStatus) -> String {
     let mut rest = status.clone();
     rest.predicted = None;
-    if !status.catches_up_before_breach() {
+    if !status.is_breach_conditional {
         rest.breach = Crossing::Unknown;
     }
     if status.is_proven() && status.behind != Some(0) {
@@ -212,10 +217,15 @@ mod tests {
 
     #[test]
     fn the_columns_agree_with_the_message_after_a_bulk_write() {
-        let after_a_peak = Field::Text("0 ms after a peak".to_owned());
+        let after_a_peak = Field::Text("falls to 0 ms after a peak".to_owned());
         for (size, predicted, has_breach, ending) in [
             (15_000, Field::Seconds(0.0), false, "in 6.7 s (5–9 s)"),
-            (27_000, after_a_peak.clone(), true, "if it slows down"),
+            (
+                27_000,
+                Field::Seconds(0.0),
+                false,
+                "the follower slows down",
+            ),
             (45_000, after_a_peak, true, "catches up in 40 s (31–51 s)"),
         ] {
             let row = row_after_bulk_write(size);

@@ -178,7 +178,10 @@ fn a_long_message_breaks_neither_a_short_name_nor_a_legend_entry() {
         .status(CheckStatus::Unhealthy)
         .field("leader", Field::Text("orders_primary_1".to_owned()))
         .field("lag", Field::Seconds(12.0))
-        .field("predicted", Field::Text("0 ms after a peak".to_owned()))
+        .field(
+            "predicted",
+            Field::Text("falls to 0 ms after a peak".to_owned()),
+        )
         .field("lag over time", Field::Series(series))
         .field("critical in", Field::Seconds(18.0))
         .message("growing 0.98 s/s, but the backlog shrinks, catches up in 38 s (30–49 s)");
