@@ -412,7 +412,7 @@ tests:
           - exp_labels: { severity: warning, instance: a, follower: r1 }
             exp_annotations:
               summary: "replication lag of r1 will be critical within a minute, predicted by a"
-              description: "The follower is applying a large write, or cannot keep up with the leader. /health/ui shows whether it is expected to catch up. If not, reduce the writes to the leader or the reads from this follower."
+              description: "The follower is applying a large write, or cannot keep up with the leader. Unless /health/ui predicts an early enough catch-up, reduce the writes to the leader or the reads from this follower."
       - { alertname: HealthLagBreachPredicted, eval_time: 3m30s, exp_alerts: [] }
 
   - name: the conditions of a follower

@@ -105,7 +105,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "replication lag of {{ $labels.follower }} will be critical within a minute, predicted by {{ $labels.instance }}"
-          description: "The follower is applying a large write, or cannot keep up with the leader. /health/ui shows whether it is expected to catch up. If not, reduce the writes to the leader or the reads from this follower."
+          description: "The follower is applying a large write, or cannot keep up with the leader. Unless /health/ui predicts an early enough catch-up, reduce the writes to the leader or the reads from this follower."
 
       # By default a follower is stalled once it has applied nothing for as long as its critical limit, or is stopped.
       - alert: HealthReplicationBroken

@@ -23,8 +23,8 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// Maintenance and an unfinished [startup task](crate::Shutdown::spawn_startup) suspend the policy,
 /// and the time of a failure starts again afterwards. The policy therefore does not end a start
-/// that hangs: that takes a timeout in the task, or the startup probe. A failed worker or startup
-/// task still ends the process.
+/// that hangs: that takes a timeout in the task, or a startup probe that has not passed yet. A
+/// failed worker or startup task still ends the process.
 ///
 /// A policy cannot act while the tokio runtime is blocked, so it also has a thread watch the
 /// runtime. If the runtime of a running node stalls for 3 s, readiness fails; after 10 s liveness
@@ -117,7 +117,7 @@ impl CriticalPolicy {
 
     /// Sets how long after the node's start no check can begin a shutdown. The default is zero.
     ///
-    /// Use it if checks are expected to fail during a warm-up that is no
+    /// Use it if checks are expected to fail during a warm-up outside a
     /// [startup task](crate::Shutdown::spawn_startup).
     pub fn grace(mut self, time: Duration) -> Self {
         self.grace = time;
