@@ -98,8 +98,6 @@ mod tests {
     use std::cell::RefCell;
     use std::net::Ipv4Addr;
 
-    use tokio::io::unix::AsyncFd;
-
     use super::*;
 
     thread_local! {
@@ -114,8 +112,6 @@ mod tests {
         let listener = socket.listen(0).unwrap();
         let address = listener.local_addr().unwrap();
         let _queued = TcpStream::connect(address).await.unwrap();
-        let listener = AsyncFd::new(listener.into_std().unwrap()).unwrap();
-        listener.readable().await.unwrap().retain_ready();
 
         tokio::time::pause();
         let start = clock::instant();

@@ -561,8 +561,8 @@ mod tests {
 
     #[test]
     fn the_cpu_quota_of_a_container() {
-        let files = "sys/fs/cgroup/cpu,cpuacct/cpu.cfs_quota_us = 50000
-                     sys/fs/cgroup/cpu,cpuacct/cpu.cfs_period_us = 100000
+        let files = "sys/fs/cgroup/cpu,cpuacct/cpu.cfs_quota_us = 10000
+                     sys/fs/cgroup/cpu,cpuacct/cpu.cfs_period_us = 20000
                      sys/fs/cgroup/cpu.max = 25000 100000";
         let cpuset = "33 31 0:30 / /sys/fs/cgroup/cpuset ro - cgroup cgroup rw,cpuset";
         // In a cgroup namespace, and without one.

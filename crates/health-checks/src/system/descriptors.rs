@@ -175,6 +175,9 @@ mod tests {
             assert_eq!((outcome.status(), outcome.message()), (status, message));
             assert_eq!(outcome.details()["open"], open);
         }
+
+        let outcome = usual.outcome(Ok(250), Some(1000));
+        assert_eq!(outcome.details()["used_percent"], 25.0);
     }
 
     #[cfg(target_os = "linux")]

@@ -464,6 +464,24 @@ mod tests {
     }
 
     #[test]
+    fn space_and_inodes_have_separate_limits() {
+        let half_of_the_inodes = Space {
+            inodes: Some(Inodes {
+                total: 100,
+                available: 50,
+            }),
+            ..space(100, 100)
+        };
+        for (check, space) in [
+            (DiskCheck::new("/").limits(0.1, 0.2), half_of_the_inodes),
+            (DiskCheck::new("/").inode_limits(0.1, 0.2), space(100, 50)),
+        ] {
+            let outcome = check.outcome(Ok(writable(space)));
+            assert_eq!(outcome.status(), Status::Healthy, "{outcome:?}");
+        }
+    }
+
+    #[test]
     fn a_disk_that_refuses_writes_is_unhealthy() {
         use io::ErrorKind::{Other, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
         let disk = DiskCheck::new("/data");
@@ -473,6 +491,7 @@ mod tests {
             (ReadOnlyFilesystem, 500, quoted),
             (ReadOnlyFilesystem, 0, quoted),
             (StorageFull, 500, quoted),
+            (StorageFull, 100, quoted),
             (StorageFull, 0, "disk /data 100 % used, limit 95 %"),
             (QuotaExceeded, 500, quoted),
             (Other, 500, quoted),

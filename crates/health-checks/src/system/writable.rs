@@ -128,6 +128,12 @@ mod tests {
         for (error, refuses) in [
             (Errno::ROFS, true),
             (Errno::IO, true),
+            (Errno::NOSPC, true),
+            (Errno::DQUOT, true),
+            (Errno::UCLEAN, true),
+            (Errno::NODEV, true),
+            (Errno::NXIO, true),
+            (Errno::STALE, true),
             (Errno::ACCESS, false),
             (Errno::PERM, false),
             (Errno::NOTDIR, false),

@@ -1,4 +1,4 @@
-//! Memory and descriptors of this process.
+//! Memory, cores and descriptors of this process.
 
 use health_checks::system::{DescriptorCheck, MemoryCheck};
 use health_core::CheckStatus;
@@ -36,6 +36,42 @@ fn allocated_memory_is_reported() {
 
 #[cfg(target_os = "linux")]
 #[test]
+fn the_cpu_limit_is_the_cores_that_any_thread_may_use() {
+    use std::process::Command;
+
+    use health_checks::system::CpuUsageCheck;
+    use rustix::process::getpid;
+    use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+
+    use crate::harness::{alone_with_mounts, run_command};
+
+    const TEST: &str = "system::process::the_cpu_limit_is_the_cores_that_any_thread_may_use";
+    alone_with_mounts(TEST, || {
+        run_command(Command::new("mount").args(["-t", "tmpfs", "none", "/sys/fs/cgroup"]));
+        let cores = sched_getaffinity(None).unwrap().count();
+        let (_keep_alive, end) = std::sync::mpsc::channel::<()>();
+        std::thread::spawn(move || end.recv());
+
+        // All other threads are pinned, including those that the check starts.
+        let mut one = CpuSet::new();
+        one.set(sched_getcpu());
+        sched_setaffinity(Some(getpid()), &one).unwrap();
+        sched_setaffinity(None, &one).unwrap();
+
+        block_on(async {
+            let cpu = Monitored::start(CpuUsageCheck::new());
+            let state = cpu
+                .run_until("a usage", |state| !detail(state, "limit_cores").is_null())
+                .await;
+            assert_eq!(detail(&state, "limit_cores"), f64::from(cores));
+            assert_eq!(detail(&state, "limit_of"), "process");
+            cpu.stop().await;
+        });
+    });
+}
+
+#[cfg(target_os = "linux")]
+#[test]
 fn open_descriptors_are_reported() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -51,6 +87,8 @@ fn open_descriptors_are_reported() {
             let before = descriptors.run_now().await;
             assert_eq!(before.status(), CheckStatus::Healthy, "{before:?}");
             assert_eq!(detail(&before, "limit"), LIMIT);
+            // The list includes the descriptor that reads it.
+            assert_eq!(detail(&before, "open"), crate::harness::descriptors() - 1);
 
             let mut opened = Vec::new();
             let mut open = || opened.push(std::fs::File::open("/dev/null").unwrap());
