@@ -463,9 +463,16 @@ mod tests {
             (8, Degraded),
             (10, Unhealthy),
         ] {
-            let gauge = gauge("workers", move || workers).limits(8, 10);
-            assert_eq!(outcome(gauge.lower_limits(2, 1)).0, status, "{workers}");
+            let gauge = || gauge("workers", move || workers);
+            let upper_first = gauge().limits(8, 10).lower_limits(2, 1);
+            let lower_first = gauge().lower_limits(2, 1).limits(8, 10);
+            assert_eq!(outcome(upper_first).0, status, "{workers}");
+            assert_eq!(outcome(lower_first).0, status, "{workers}");
         }
+
+        // The worse status counts.
+        let overlapping = gauge("workers", || 5).limits(4, 10).lower_limits(7, 6);
+        assert_eq!(outcome(overlapping).0, Unhealthy);
     }
 
     #[test]

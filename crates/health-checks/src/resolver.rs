@@ -89,4 +89,22 @@ mod tests {
             assert_eq!(addresses, expected, "{host}");
         }
     }
+
+    #[tokio::test]
+    async fn a_lookup_of_another_name_is_not_taken_for_the_result() {
+        let resolver = Resolver::default();
+        let (finish, gate) = std::sync::mpsc::channel::<()>();
+        let earlier = resolver.0.call(move || {
+            let _ = gate.recv();
+            Resolution {
+                host: "other.example".to_owned(),
+                port: 80,
+                addresses: Ok(vec![(Ipv4Addr::LOCALHOST, 80).into()]),
+            }
+        });
+
+        let later = resolver.addresses("no-such-host.invalid", 80);
+        let (_, later, ()) = tokio::join!(biased; earlier, later, async { drop(finish) });
+        assert!(later.is_err(), "{later:?}");
+    }
 }

@@ -335,6 +335,11 @@ mod tests {
                 "2 NTP servers contradict each other",
             ),
             (
+                &[-HOUR, 0.0, 0.0, HOUR],
+                Unhealthy,
+                "4 NTP servers contradict each other",
+            ),
+            (
                 &[1.0, f64::NAN],
                 Unhealthy,
                 "1 of 2 NTP servers responded; more than half are required (ntp2: no response in time)",
@@ -362,6 +367,27 @@ mod tests {
             };
             let outcome = NtpDriftCheck::new(["ntp"]).judge(&[("ntp", answer)]);
             assert_eq!(outcome.status(), status, "{what}");
+        }
+    }
+
+    #[test]
+    fn a_server_agrees_within_the_degraded_limit_plus_its_uncertainty() {
+        let sample = |offset_ms, uncertainty_ms| ClockSample {
+            offset_ms,
+            uncertainty_ms,
+        };
+        let check = NtpDriftCheck::new(["ntp"]);
+        let check = check.limits(Duration::from_millis(200), Duration::from_secs(5));
+
+        // The result has the uncertainty of the best server that agrees.
+        for (third, outvoted, uncertainty_ms) in [
+            (sample(210.0, 10.0), 0, 10.0),
+            (sample(211.0, 10.0), 1, 20.0),
+        ] {
+            let answers = [sample(0.0, 20.0), sample(0.0, 30.0), third];
+            let outcome = check.judge(&answers.map(|answer| ("ntp", answer)));
+            assert_eq!(outcome.details()["outvoted"], outvoted, "{third:?}");
+            assert_eq!(outcome.details()["uncertainty_ms"], uncertainty_ms);
         }
     }
 

@@ -185,4 +185,27 @@ mod tests {
             assert!(!refused.contains("hunter2"), "{refused}");
         }
     }
+
+    #[test]
+    fn every_answer_and_every_expected_address_counts() {
+        use Status::{Healthy, Unhealthy};
+        let address = |last: u8| IpAddr::from([10, 0, 0, last]);
+        let db = || DnsCheck::new("db.internal");
+        let expecting = |first, second| {
+            db().expect_address(address(first))
+                .expect_address(address(second))
+        };
+
+        for (check, count, status) in [
+            (db(), 1, Healthy),
+            (db().lower_limits(12, 12), 12, Healthy),
+            (expecting(1, 12), 12, Healthy),
+            (expecting(1, 13), 12, Unhealthy),
+            (expecting(13, 1), 12, Unhealthy),
+        ] {
+            let answers: Vec<_> = (1..=count).map(address).collect();
+            let outcome = check.outcome("db.internal", &answers);
+            assert_eq!(outcome.status(), status, "{check:?}");
+        }
+    }
 }

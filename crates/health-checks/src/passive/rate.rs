@@ -372,6 +372,7 @@ mod tests {
             (&usual, 20, 0, 1010, Degraded),
             (&usual, 20, 0, 5100, Unhealthy),
             (&usual, 20, 1, 1010, Unhealthy),
+            (&usual, 100, 1, 5100, Unhealthy),
             (&any, 1, 0, 10, Healthy),
             (&any, 1, 1, 10, Unhealthy),
             (&never, 20, 19, 10, Healthy),

@@ -325,4 +325,31 @@ mod tests {
             assert_eq!(format!("{result:?}"), refused, "{what}");
         }
     }
+
+    /// `localhost` is `::1`, and then `127.0.0.1`. Neither responds.
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_address_leaves_time_for_the_next() {
+        let bind_both = |_| {
+            let first = std::net::UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).ok()?;
+            let port = first.local_addr().unwrap().port();
+            let second = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
+            Some((first, second, port))
+        };
+        // Fails each time on a machine without IPv6.
+        let Some((_first, second, port)) = (0..10).find_map(bind_both) else {
+            return;
+        };
+
+        let server = Endpoint::new("localhost", port).unwrap();
+        let resolver = Resolver::default();
+        let deadline = clock::instant() + Duration::from_secs(4);
+        let result =
+            tokio::time::timeout(Duration::from_secs(3), query(&server, &resolver, deadline));
+        assert!(result.await.is_err());
+
+        second
+            .set_read_timeout(Some(Duration::from_secs(10)))
+            .unwrap();
+        assert_eq!(second.recv(&mut [0; LENGTH]).unwrap(), LENGTH);
+    }
 }

@@ -60,6 +60,14 @@ async fn a_value_that_blocks_is_a_timeout() {
 }
 
 #[tokio::test]
+async fn the_value_is_read_outside_of_the_runtime() {
+    let runtime = thread::current().id();
+    let read = move || u8::from(thread::current().id() == runtime);
+    let state = result(gauge("blocking-reads", read)).await;
+    assert_eq!(state.message(), "0 blocking reads");
+}
+
+#[tokio::test]
 async fn an_async_closure_has_the_same_limits() {
     let lag = gauge_async("lag", || async { Ok(Duration::from_secs("12".parse()?)) });
     let state = result(lag.limits(Duration::from_secs(5), Duration::from_secs(10))).await;

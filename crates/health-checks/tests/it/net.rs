@@ -17,6 +17,8 @@ mod zone;
 use std::sync::Arc;
 use std::time::Duration;
 
+use health_checks::http::{CertificateCheck, HttpCheck};
+use health_checks::net::{DnsCheck, TcpCheck};
 use health_core::{CheckExt, CheckState, CheckStatus, Registration, model::Cause};
 use health_testkit::raw;
 
@@ -54,4 +56,25 @@ async fn all_output(registration: impl Into<Registration>) -> String {
     let debug = format!("{registration:?}");
     let state = run_once(outcomes.record(registration)).await;
     format!("{debug}{state:?}{}", outcomes.text())
+}
+
+#[test]
+fn each_check_has_its_name_interval_and_timeout() {
+    let tcp: Registration = TcpCheck::new("db:1").into();
+    for (registration, name, interval, timeout) in [
+        (tcp, "tcp", 5, 5),
+        (DnsCheck::new("db").into(), "dns", 60, 5),
+        (HttpCheck::new("http://db/").into(), "http", 5, 5),
+        (
+            CertificateCheck::new("db:1").into(),
+            "certificate",
+            3600,
+            10,
+        ),
+    ] {
+        let spec = registration.spec();
+        assert_eq!(spec.name(), name);
+        assert_eq!(spec.interval(), Duration::from_secs(interval), "{name}");
+        assert_eq!(spec.timeout(), Duration::from_secs(timeout), "{name}");
+    }
 }

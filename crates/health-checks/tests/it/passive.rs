@@ -1,13 +1,20 @@
 //! Success rates that a service records.
 
+use std::future::{Future, pending};
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use health_checks::passive::RateCheck;
-use health_core::{CheckStatus, Registration, model::Kind};
-use tokio::time::sleep;
+use health_checks::passive::{RateCheck, RateRecorder};
+use health_core::integration::{HealthResponse, extension_state};
+use health_core::{CheckStatus, Health, Impact, Registration, Status, model::Kind};
+use http::Response;
+use tokio::time::{sleep, timeout};
+use tower_layer::Layer;
+use tower_service::Service;
 
 use crate::harness::{Monitored, alone, leaks_nothing, result};
-use crate::support::{block_on, secs};
+use crate::support::{block_on, detail, ms, secs};
 
 #[tokio::test(start_paused = true)]
 async fn the_status_follows_the_recorded_results() {
@@ -32,6 +39,101 @@ async fn the_status_follows_the_recorded_results() {
         assert_eq!(state.status(), status, "{state:?}");
     }
     check.stop().await;
+}
+
+/// Records 100 requests that take from 1 to 100 ms, one in each second. The slowest two fail.
+async fn record_100(requests: &RateRecorder) {
+    for number in 1..=100 {
+        requests.record(number <= 98, ms(number));
+        sleep(secs(1)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_chosen_quantile_of_the_whole_window_counts() {
+    let check = RateCheck::with_window(secs(200)).limits(1.0, 1.0);
+    record_100(&check.recorder()).await;
+
+    for (quantile, status) in [(0.5, CheckStatus::Healthy), (0.7, CheckStatus::Degraded)] {
+        let state = result(check.clone().response_time_limits(quantile, ms(60), ms(80))).await;
+        assert_eq!(state.status(), status, "{state:?}");
+        for (key, expected) in [("p50_ms", 50.0), ("p95_ms", 95.0), ("p99_ms", 99.0)] {
+            let found = detail(&state, key).as_f64().unwrap();
+            assert!((found / expected - 1.0).abs() < 0.01, "{key}: {found}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attached_check_is_not_critical_and_gives_a_cluster_its_median_and_errors() {
+    let health = Health::new();
+    let check = RateCheck::with_window(secs(200)).limits(0.001, 0.02);
+    let requests = check.min_samples(101).attach(&health).unwrap();
+    let attached = health.check_state("requests").unwrap();
+    assert_eq!(attached.spec().impact(), Impact::NonCritical);
+    assert_eq!(attached.spec().interval(), secs(50));
+
+    record_100(&requests).await;
+    let too_few = extension_state(&health).requests.unwrap();
+    assert_eq!((too_few.errors, too_few.latency), (None, None));
+
+    record_100(&requests).await;
+    let stats = extension_state(&health).requests.unwrap();
+    assert_eq!(stats.errors, Some(Status::Unhealthy));
+    assert!(
+        (ms(50)..ms(60)).contains(&stats.latency.unwrap()),
+        "{stats:?}"
+    );
+}
+
+/// A service that does after a second what the request says.
+struct Scripted;
+
+impl Service<&'static str> for Scripted {
+    type Response = Response<()>;
+    type Error = ();
+    type Future = Pin<Box<dyn Future<Output = Result<Response<()>, ()>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: &'static str) -> Self::Future {
+        Box::pin(async move {
+            sleep(secs(1)).await;
+            let response = match request {
+                "fail" => return Err(()),
+                "hang" => pending().await,
+                "panic" => panic!("on purpose"),
+                "probe" => Response::builder().status(503).extension(HealthResponse),
+                status => Response::builder().status(status),
+            };
+            Ok(response.body(()).unwrap())
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_layer_records_the_result_and_the_latency_of_a_request() {
+    for (request, errors, seconds) in [
+        ("200", 0, Some(1.0)),
+        ("404", 0, Some(1.0)),
+        ("502", 1, Some(1.0)),
+        ("fail", 1, Some(1.0)),
+        ("panic", 1, Some(1.0)),
+        ("hang", 0, Some(2.0)),
+        ("probe", 0, None),
+    ] {
+        let check = RateCheck::new();
+        let mut service = check.recorder().layer(Scripted);
+        sleep(secs(5)).await;
+        let _ = tokio::spawn(timeout(secs(2), service.call(request))).await;
+
+        let state = result(check).await;
+        let latency = detail(&state, "p50_ms").as_f64();
+        assert_eq!(detail(&state, "errors"), errors, "{request}");
+        assert_eq!(latency.map(|ms| (ms / 1e3).round()), seconds, "{request}");
+    }
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! The round trip through a key-value store, with every fault.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use health_checks::distributed::KeyValueCheck;
-use health_core::{CheckStatus, Registration, model::Cause};
+use async_trait::async_trait;
+use health_checks::distributed::{KeyValue, KeyValueCheck};
+use health_core::{BoxError, CheckStatus, Registration, model::Cause};
 use health_testkit::faults::{Fault, FaultyKeyValue};
 
 use crate::harness::result;
@@ -168,6 +170,59 @@ async fn a_slow_value_is_healthy_within_the_limit() {
         assert_eq!(detail(&state, "looks"), looks, "{state:?}");
         assert!(store.keys().is_empty(), "{state:?}");
     }
+}
+
+/// A store whose pool is busy, so that a put takes 6 s.
+#[derive(Default)]
+struct Busy(FaultyKeyValue);
+
+#[async_trait]
+impl KeyValue for Busy {
+    async fn put(&self, key: &str, value: &[u8]) -> Result<(), BoxError> {
+        tokio::time::sleep(secs(6)).await;
+        self.0.put(key, value).await
+    }
+
+    async fn get(&self, key: &str) -> Result<Option<Vec<u8>>, BoxError> {
+        self.0.get(key).await
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), BoxError> {
+        self.0.delete(key).await
+    }
+
+    async fn is_busy(&self) -> bool {
+        true
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_pool_excuses_a_failed_operation_but_no_wrong_result() {
+    use CheckStatus::{Degraded, Unhealthy};
+    for (put, status, message) in [
+        (Fault::Fail, Degraded, "no free connection"),
+        (Fault::Hang, Degraded, "no free connection"),
+        (Fault::Corrupt, Unhealthy, "integrity violation"),
+        (Fault::Drop, Unhealthy, "did not arrive"),
+        // The put counts for the latency, but not for the propagation.
+        (Fault::Delay(ms(50)), Degraded, "the value took 6.05 s"),
+    ] {
+        let store = Busy::default();
+        store.0.on_put().always(put);
+
+        let state = result(KeyValueCheck::new(Arc::new(store))).await;
+        assert_eq!(state.status(), status, "{state:?}");
+        assert!(state.message().contains(message), "{state:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_round_trip_is_unhealthy_even_if_its_key_remains() {
+    let store = Busy::default();
+    store.0.on_delete().always(Fault::Fail);
+
+    let state = result(KeyValueCheck::new(store).limits(secs(1), secs(5))).await;
+    assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
 }
 
 #[test]

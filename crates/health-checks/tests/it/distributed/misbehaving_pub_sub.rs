@@ -6,16 +6,19 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_checks::distributed::{Messages, PubSub, PubSubCheck};
 use health_checks::testing::MemoryPubSub;
-use health_core::{BoxError, CheckStatus, model::Cause};
+use health_core::{BoxError, CheckExt, CheckStatus, model::Cause};
+use tokio::time::sleep;
 
 use crate::harness::result;
-use crate::support::detail;
+use crate::support::{detail, secs};
 
 /// A broker that replaces each message by others, and whose subscriptions end in a given way.
 struct Misbehaving {
     inner: MemoryPubSub,
     replace: fn(&[u8]) -> Vec<Vec<u8>>,
     end: End,
+    /// How long publishing takes.
+    delay: Duration,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -37,6 +40,7 @@ impl Misbehaving {
             inner: MemoryPubSub::default(),
             replace,
             end: End::Normally,
+            delay: Duration::ZERO,
         }
     }
 
@@ -58,6 +62,9 @@ impl PubSub for Misbehaving {
     }
 
     async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError> {
+        if !self.delay.is_zero() {
+            sleep(self.delay).await;
+        }
         for message in (self.replace)(message) {
             self.inner.publish(topic, &message).await?;
         }
@@ -128,6 +135,38 @@ async fn subscriptions_that_end_badly() {
         assert!(state.message().contains(message), "{state:?}");
         assert_eq!(events.subscriptions(), 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_round_trip_is_unhealthy_even_if_unsubscribing_fails() {
+    let bus = Misbehaving {
+        delay: secs(6),
+        ..Misbehaving::ending(End::CloseFails)
+    };
+    let state = result(PubSubCheck::new(bus).limits(secs(1), secs(5))).await;
+    assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
+    assert_eq!(detail(&state, "latency_ms"), 6_000.0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_ends_after_three_quarters_of_the_timeout() {
+    let check = PubSubCheck::new(Misbehaving::new(|_| Vec::new()));
+    let state = result(check.topic("probes").max_wait(secs(60)).timeout(secs(8))).await;
+    assert_eq!(
+        state.message(),
+        "topic probes: the message did not arrive within 6 s"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_copy_that_is_changed_is_unhealthy() {
+    let bus = Misbehaving::new(|sent| {
+        let mut changed = sent.to_vec();
+        *changed.last_mut().unwrap() ^= 1;
+        vec![sent.to_vec(), changed]
+    });
+    let state = result(PubSubCheck::new(bus)).await;
+    assert_eq!(detail(&state, "result"), "corrupt", "{state:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use health_checks::distributed::PubSubCheck;
+use health_checks::distributed::{PubSub, PubSubCheck};
 use health_core::{CheckStatus, Registration, model::Cause};
 use health_testkit::faults::{Fault, FaultyPubSub};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::harness::{Monitored, result};
 use crate::support::problem;
@@ -210,6 +210,16 @@ async fn replicas_share_the_topic() {
         check.stop().await;
     }
     assert_eq!(events.subscriptions(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_message_is_sent_on_the_chosen_topic() {
+    let broker = FaultyPubSub::default();
+    let mut messages = broker.subscribe("probes").await.unwrap();
+
+    let state = result(PubSubCheck::new(broker).topic("probes")).await;
+    assert!(state.is_healthy(), "{state:?}");
+    assert!(timeout(secs(1), messages.next()).await.is_ok());
 }
 
 #[test]

@@ -121,6 +121,57 @@ async fn an_issuer_that_expires_counts_even_if_its_root_is_not_known() {
 }
 
 #[tokio::test]
+async fn without_roots_only_the_newest_certificate_of_the_issuer_counts() {
+    let [server, sub, other] = ["localhost", "Sub", "Other"].map(Party::new);
+    let own = server.signed_by(&sub, 60);
+    let [old, renewed] = [2, 40].map(|days| sub.signed_by(&other, days));
+    let unrelated = other.signed_by(&other, 50);
+
+    let chain = [&own, &old, &renewed, &unrelated];
+    let state = run(&server, &chain, &Tls::not_verified()).await;
+    assert_eq!(detail(&state, "days_left"), 40.0);
+}
+
+#[tokio::test]
+async fn every_intermediate_certificate_counts() {
+    let [server, lower, upper, root] = ["localhost", "Lower", "Upper", "Root"].map(Party::new);
+    let own = server.signed_by(&lower, 60);
+    let trusted = trusting(&[&root.signed_by(&root, 1000)]);
+
+    for (lower_days, upper_days, first) in [(2, 1000, "CN=Lower"), (1000, 2, "CN=Upper")] {
+        let lower = lower.signed_by(&upper, lower_days);
+        let upper = upper.signed_by(&root, upper_days);
+        let state = run(&server, &[&own, &lower, &upper], &trusted).await;
+        assert_eq!(detail(&state, "expires_first"), first);
+    }
+}
+
+#[tokio::test]
+async fn a_root_is_extended_by_its_renewal_but_not_by_another_root() {
+    let [server, root, other] = ["localhost", "Root", "Other"].map(Party::new);
+    let own = server.signed_by(&root, 60);
+    let expiring = root.signed_by(&root, 2);
+
+    for (second, days_left) in [(&root, 60.0), (&other, 2.0)] {
+        let trusted = trusting(&[&expiring, &second.signed_by(second, 1000)]);
+        let state = run(&server, &[&own], &trusted).await;
+        assert_eq!(detail(&state, "days_left"), days_left, "{}", second.name);
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_root_of_the_system_counts() {
+    let [server, root] = ["localhost", "Root"].map(Party::new);
+    let test = "net::chain::a_root_of_the_system_counts";
+    health_testkit::tls::alone_with_roots(test, &root.signed_by(&root, 2), || {
+        let own = server.signed_by(&root, 60);
+        let state = crate::harness::block_on(run(&server, &[&own], &Tls::default()));
+        assert_unhealthy(&state, "depends on `CN=Root`, which is valid for 2 days");
+    });
+}
+
+#[tokio::test]
 async fn certificates_that_are_not_needed_do_not_count() {
     let (server, sub, root) = (
         Party::new("localhost"),

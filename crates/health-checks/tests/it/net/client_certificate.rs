@@ -66,7 +66,6 @@ async fn the_alert_of_a_server_that_refuses_the_client_is_quoted() {
 async fn a_refusal_by_http_shows_its_status() {
     let authority = Authority::new();
     let tls = Tls::with_roots_pem(&authority.root).unwrap();
-    let known = with(&tls, &authority.issue("client", 60));
     // The nginx configuration reads the root from the same file as the certificate, where it is
     // the last one.
     let mut identity = authority.issue("localhost", 60);
@@ -77,5 +76,11 @@ async fn a_refusal_by_http_shows_its_status() {
     );
     let state = run_once(check(server.port, &tls)).await;
     assert_unhealthy(&state, "returned 400");
-    assert_healthy(&run_once(check(server.port, &known)).await);
+
+    let configured = Tls::with_config(tls.client_config().unwrap().into());
+    for tls in [tls, configured, Tls::not_verified()] {
+        let known = with(&tls, &authority.issue("client", 60));
+        let state = run_once(check(server.port, &known)).await;
+        assert!(state.message().contains("returned 200"), "{state:?}");
+    }
 }

@@ -17,3 +17,23 @@ async fn this_machine_resolves_names() {
     let state = run_once(DnsCheck::new("no-such-host.invalid")).await;
     assert_unhealthy(&state, "cannot resolve no-such-host.invalid");
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn each_address_of_either_family_counts_once() {
+    use crate::harness::{alone_with_mounts, block_on, run_command};
+
+    alone_with_mounts(
+        "net::dns::each_address_of_either_family_counts_once",
+        || {
+            let hosts = tempfile::NamedTempFile::new().unwrap();
+            let lines = "10.0.0.1 db.test\n10.0.0.1 db.test db\nfd00::1 db.test\n";
+            std::fs::write(&hosts, lines).unwrap();
+            let mut mount = std::process::Command::new("mount");
+            run_command(mount.arg("--bind").arg(hosts.path()).arg("/etc/hosts"));
+
+            let state = block_on(run_once(DnsCheck::new("db.test")));
+            assert_eq!(detail(&state, "answer_count"), 2, "{state:?}");
+        },
+    );
+}

@@ -33,7 +33,7 @@ async fn a_silent_server_is_a_timeout() {
     });
     assert_times_out(http(begun), "no response in time").await;
     let slow = raw::serve_http(|mut stream, _| {
-        let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\na");
+        let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\n");
         raw::hang(&stream);
     });
     assert_times_out(http(slow), "the response body timed out").await;

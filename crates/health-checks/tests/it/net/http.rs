@@ -1,6 +1,6 @@
 //! HTTP checks against nginx.
 
-use std::io::Write as _;
+use std::io::{BufReader, Read as _, Write as _};
 
 use health_checks::http::{CertificateCheck, HttpCheck};
 use health_checks::net::{DnsCheck, TcpCheck};
@@ -97,6 +97,51 @@ async fn the_response_determines_the_status() {
         format!("127.0.0.1:{}", server.port)
     );
     assert!(detail(&state, "latency_ms").is_f64());
+}
+
+#[tokio::test]
+async fn all_requirements_apply_together() {
+    let port = raw::serve_text(
+        "HTTP/1.1 200 OK\r\nx-role: cache\r\nx-role: primary\r\ncontent-length: 6\r\n\r\ndb: ok",
+    );
+    let text = |first, second| http(port, "/").body_contains(first).body_contains(second);
+    let role = |part| http(port, "/").header_contains("x-role", part);
+
+    for (check, is_healthy) in [
+        (text("db", "ok"), true),
+        (text("db", "queue"), false),
+        (text("queue", "db"), false),
+        (role("primary").header_contains("x-role", "cache"), true),
+        (role("replica").header_contains("x-role", "cache"), false),
+        (role("cache").header_contains("x-zone", ""), false),
+        (role("cache").body_contains("queue"), false),
+        (http(port, "/").expect_status(204), false),
+    ] {
+        let state = run_once(check).await;
+        assert_eq!(state.is_healthy(), is_healthy, "{state:?}");
+    }
+
+    // A body that just fits is complete.
+    let state = run_once(http(port, "/").max_body_bytes(6)).await;
+    assert!(detail(&state, "body_truncated").is_null(), "{state:?}");
+}
+
+#[tokio::test]
+async fn the_body_and_the_last_value_of_a_header_are_sent() {
+    // Responds with the request, once that has ended with the expected body.
+    let port = raw::serve(|stream| {
+        let mut request = Vec::new();
+        let mut bytes = BufReader::new(&stream).bytes();
+        while !request.ends_with(b"ping") {
+            request.push(bytes.next().unwrap().unwrap());
+        }
+        let _ = (&stream).write_all(&[b"HTTP/1.0 200 OK\r\n\r\n", &request[..]].concat());
+    });
+
+    let request = || http(port, "/").method("POST").body("ping");
+    let check = || request().header("x-key", "old").header("X-Key", "new");
+    assert_healthy(&run_once(check().body_contains("X-Key: new")).await);
+    assert_unhealthy(&run_once(check().body_contains("X-Key: old")).await, "text");
 }
 
 #[tokio::test]

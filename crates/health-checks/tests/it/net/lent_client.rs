@@ -140,6 +140,9 @@ async fn an_endless_body_is_read_up_to_the_limit() {
     let state = run_once(check(builder(), &local(port))).await;
     assert_healthy(&state);
     assert_eq!(detail(&state, "body_bytes"), 65_536);
+
+    let state = run_once(check(builder(), &local(port)).max_body_bytes(1_000)).await;
+    assert_eq!(detail(&state, "body_bytes"), 1_000);
 }
 
 #[tokio::test]

@@ -105,6 +105,13 @@ async fn an_expired_certificate_is_unhealthy_even_without_verification() {
 }
 
 #[tokio::test]
+async fn a_wrong_response_is_unhealthy_even_without_verification() {
+    let server = nginx::secure(&self_signed("localhost"), OK);
+    let check = https(server.port, &Tls::not_verified()).expect_status(204);
+    assert_unhealthy(&run_once(check).await, "expected 204");
+}
+
+#[tokio::test]
 async fn an_unknown_authority_is_not_trusted_by_default() {
     let server = nginx::secure(&Authority::new().issue("localhost", 60), OK);
     for check in both(server.port, &Tls::default()) {
@@ -227,6 +234,19 @@ async fn a_given_configuration_is_used() {
     }
 }
 
+/// A resumed session would prove nothing about the certificate.
+#[tokio::test]
+async fn a_given_configuration_resumes_no_session() {
+    let server = nginx::secure(
+        &self_signed("localhost"),
+        "location / { return 200 reused=$ssl_session_reused; }",
+    );
+    let tls = Tls::with_config(Arc::new(Tls::not_verified().client_config().unwrap()));
+    for _ in 0..2 {
+        assert_healthy(&run_once(https(server.port, &tls).body_contains("reused=.")).await);
+    }
+}
+
 #[tokio::test]
 async fn a_server_without_tls_is_unhealthy() {
     let tls = Tls::not_verified();
@@ -270,6 +290,38 @@ async fn a_redirect_away_from_https_is_not_followed() {
         &run_once(check).await,
         "from HTTPS to HTTP, which is not followed",
     );
+}
+
+#[tokio::test]
+async fn redirects_and_tls_settings_apply_together() {
+    let server = nginx::secure(
+        &self_signed("localhost"),
+        "location = / { return 302 /ok; } location /ok { return 200 ok; }",
+    );
+    let check = HttpCheck::new(&format!("https://localhost:{}/", server.port));
+    let state = run_once(check.max_redirects(1).tls(Tls::not_verified())).await;
+    assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
+    assert_eq!(detail(&state, "redirects"), 1);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_redirect_to_https_is_verified() {
+    use health_testkit::harness::block_on;
+    use health_testkit::tls::alone_with_roots;
+
+    let test = "net::tls::a_redirect_to_https_is_verified";
+    let authority = Authority::new();
+    alone_with_roots(test, &authority.root, || {
+        let server = nginx::secure(&authority.issue("localhost", 60), OK);
+        let location = format!("https://localhost:{}/", server.port);
+        let port = raw::serve_text(format!("HTTP/1.1 301 x\r\nlocation: {location}\r\n\r\n"));
+
+        let check = HttpCheck::new(&format!("http://127.0.0.1:{port}/")).max_redirects(1);
+        let state = block_on(run_once(check));
+        assert_healthy(&state);
+        assert_eq!(detail(&state, "tls"), "verified");
+    });
 }
 
 #[tokio::test]

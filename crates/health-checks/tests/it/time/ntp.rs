@@ -152,25 +152,24 @@ async fn a_name_is_resolved_and_its_addresses_are_tried() {
 
 #[tokio::test]
 async fn after_a_kiss_of_death_the_server_is_not_queried() {
-    let servers = start(&[Reply::Kiss(*b"RATE")]);
-    let check = drift(&servers)
-        .interval(Duration::from_secs(1000 * 3_600))
-        .jitter(Duration::ZERO);
-    let monitored = Monitored::start(check);
-    monitored.run_now().await;
+    for (code, minutes) in [(*b"RATE", 60), (*b"DENY", 24 * 60)] {
+        let servers = start(&[Reply::Kiss(code)]);
+        let check = drift(&servers)
+            .interval(Duration::from_secs(1000 * 3_600))
+            .jitter(Duration::ZERO);
+        let monitored = Monitored::start(check);
+        monitored.run_now().await;
 
-    for (after, requests) in [
-        (Duration::from_secs(59 * 60), 1),
-        (Duration::from_secs(60), 2),
-    ] {
-        pass(after).await;
-        let state = monitored.run_now().await;
-        assert_eq!(servers[0].requests(), requests, "{state:?}");
-        if requests == 1 {
-            assert!(state.message().contains("not queried"), "{state:?}");
+        for (after, requests) in [(minutes - 1, 1), (1, 2)] {
+            pass(Duration::from_secs(after * 60)).await;
+            let state = monitored.run_now().await;
+            assert_eq!(servers[0].requests(), requests, "{state:?}");
+            if requests == 1 {
+                assert!(state.message().contains("not queried"), "{state:?}");
+            }
         }
+        monitored.stop().await;
     }
-    monitored.stop().await;
 }
 
 #[test]
@@ -189,6 +188,7 @@ fn defaults_can_be_overridden() {
     assert_eq!(spec.name(), "ntp-drift");
     assert_eq!(spec.interval(), Duration::from_secs(5 * 60));
     assert_eq!(spec.timeout(), Duration::from_secs(5));
+    assert_eq!(spec.jitter(), Duration::from_secs(30));
 
     let too_frequent = registration.interval(Duration::from_millis(1));
     assert_eq!(too_frequent.spec().interval(), Duration::from_secs(15));
