@@ -347,6 +347,10 @@ mod tests {
         ] {
             let outcome = outcome(offsets);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
+
+            let answers = offsets.iter().filter(|offset| !offset.is_nan()).count();
+            assert_eq!(outcome.details()["answers"], answers);
+            assert_eq!(outcome.details()["servers"], offsets.len());
         }
     }
 

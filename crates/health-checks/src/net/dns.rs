@@ -206,6 +206,9 @@ mod tests {
             let answers: Vec<_> = (1..=count).map(address).collect();
             let outcome = check.outcome("db.internal", &answers);
             assert_eq!(outcome.status(), status, "{check:?}");
+
+            let shown = outcome.details()["answers"].as_array().unwrap();
+            assert_eq!(shown.len(), answers.len().min(10));
         }
     }
 }

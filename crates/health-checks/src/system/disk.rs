@@ -274,6 +274,7 @@ impl From<DiskCheck> for Registration {
 
 #[cfg(test)]
 mod tests {
+    use health_core::integration::to_f64;
     use health_core::{CheckStatus, Status};
     use health_testkit::harness::Monitored;
 
@@ -460,6 +461,10 @@ mod tests {
             assert_eq!((outcome.status(), outcome.message()), (status, message));
             let shown = inodes.is_some() && check.inode_limits.is_some();
             assert_eq!(outcome.details().contains_key("available_inodes"), shown);
+            if let Some(inodes) = inodes.filter(|_| shown) {
+                let used = outcome.details()["inodes_used_percent"].as_f64();
+                assert_eq!(used, Some(100.0 - to_f64(inodes.available)));
+            }
         }
     }
 

@@ -54,9 +54,15 @@ async fn the_chosen_quantile_of_the_whole_window_counts() {
     let check = RateCheck::with_window(secs(200)).limits(1.0, 1.0);
     record_100(&check.recorder()).await;
 
-    for (quantile, status) in [(0.5, CheckStatus::Healthy), (0.7, CheckStatus::Degraded)] {
+    for (quantile, status) in [
+        (0.5, CheckStatus::Healthy),
+        (0.7, CheckStatus::Degraded),
+        (0.9, CheckStatus::Unhealthy),
+    ] {
         let state = result(check.clone().response_time_limits(quantile, ms(60), ms(80))).await;
         assert_eq!(state.status(), status, "{state:?}");
+        assert_eq!(detail(&state, "error_rate"), 0.02);
+        assert_eq!(detail(&state, "window_seconds"), 200.0);
         for (key, expected) in [("p50_ms", 50.0), ("p95_ms", 95.0), ("p99_ms", 99.0)] {
             let found = detail(&state, key).as_f64().unwrap();
             assert!((found / expected - 1.0).abs() < 0.01, "{key}: {found}");

@@ -115,7 +115,9 @@ async fn all_requirements_apply_together() {
         (role("replica").header_contains("x-role", "cache"), false),
         (role("cache").header_contains("x-zone", ""), false),
         (role("cache").body_contains("queue"), false),
+        (text("db", "OK"), false),
         (http(port, "/").expect_status(204), false),
+        (http(port, "/").expect_statuses([204, 200, 401]), true),
     ] {
         let state = run_once(check).await;
         assert_eq!(state.is_healthy(), is_healthy, "{state:?}");

@@ -39,6 +39,9 @@ async fn a_good_certificate_is_verified() {
         let state = run_once(check).await;
         assert_healthy(&state);
         assert_eq!(detail(&state, "tls"), "verified");
+        let address = format!("127.0.0.1:{}", server.port);
+        assert_eq!(detail(&state, "remote_address"), address);
+        assert!(detail(&state, "latency_ms").is_f64());
     }
 
     let state = run_once(certificate(server.port, &trusting(&authority))).await;
@@ -201,9 +204,9 @@ async fn a_self_signed_certificate_of_openssl_may_be_the_root() {
 async fn another_server_name_can_be_set() {
     let authority = Authority::new();
     let server = nginx::secure(&authority.issue("shop.example", 60), OK);
-    let check = certificate(server.port, &trusting(&authority));
+    let check = CertificateCheck::new(&format!("localhost:{}", server.port));
 
-    let state = run_once(check.server_name("shop.example")).await;
+    let state = run_once(check.server_name("shop.example").tls(trusting(&authority))).await;
     assert_healthy(&state);
     assert!(
         state

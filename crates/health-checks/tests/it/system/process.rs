@@ -16,6 +16,9 @@ async fn the_status_of_the_memory_follows_its_limit() {
         assert_eq!(state.status(), status, "{limit_bytes} bytes: {state:?}");
         assert!(state.message().starts_with("memory "), "{state:?}");
     }
+
+    let state = result(MemoryCheck::of_process(1 << 40).limits(1e-9, 1.0)).await;
+    assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
 }
 
 #[test]
@@ -78,6 +81,10 @@ fn open_descriptors_are_reported() {
     const LIMIT: u64 = 200;
     alone("system::process::open_descriptors_are_reported", || {
         block_on(async {
+            let usual = result(DescriptorCheck::new()).await;
+            let soft_limit = getrlimit(Resource::Nofile).current;
+            assert_eq!(detail(&usual, "limit").as_u64(), soft_limit);
+
             let limit = Rlimit {
                 current: Some(LIMIT),
                 ..getrlimit(Resource::Nofile)
