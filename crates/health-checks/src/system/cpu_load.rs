@@ -126,4 +126,19 @@ mod tests {
             assert_eq!((outcome.status(), outcome.message()), (status, message));
         }
     }
+
+    #[test]
+    fn custom_limits_apply() {
+        use Status::{Degraded, Healthy, Unhealthy};
+        let check = CpuLoadCheck::new().limits(0.5, 1.5);
+        for (per_core, status) in [(0.25, Healthy), (1.0, Degraded), (1.5, Unhealthy)] {
+            let load = LoadAvg {
+                five: 4.0 * per_core,
+                ..LoadAvg::default()
+            };
+            let outcome = check.outcome(&load, 4);
+            assert_eq!(outcome.status(), status, "{per_core}");
+            assert_eq!(outcome.details()["load_per_core"], per_core);
+        }
+    }
 }

@@ -213,16 +213,20 @@ async fn a_busy_pool_excuses_a_failed_operation_but_no_wrong_result() {
         let state = result(KeyValueCheck::new(Arc::new(store))).await;
         assert_eq!(state.status(), status, "{state:?}");
         assert!(state.message().contains(message), "{state:?}");
+        let is_excused = matches!(put, Fault::Fail | Fault::Hang);
+        assert_eq!(detail(&state, "result") == "busy", is_excused);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_round_trip_is_unhealthy_even_if_its_key_remains() {
-    let store = Busy::default();
-    store.0.on_delete().always(Fault::Fail);
+async fn the_limits_apply_even_if_the_key_remains() {
+    for (unhealthy, status) in [(5, CheckStatus::Unhealthy), (7, CheckStatus::Degraded)] {
+        let store = Busy::default();
+        store.0.on_delete().always(Fault::Fail);
 
-    let state = result(KeyValueCheck::new(store).limits(secs(1), secs(5))).await;
-    assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
+        let state = result(KeyValueCheck::new(store).limits(secs(1), secs(unhealthy))).await;
+        assert_eq!(state.status(), status, "{state:?}");
+    }
 }
 
 #[test]

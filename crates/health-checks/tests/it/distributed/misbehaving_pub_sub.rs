@@ -138,14 +138,16 @@ async fn subscriptions_that_end_badly() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_round_trip_is_unhealthy_even_if_unsubscribing_fails() {
-    let bus = Misbehaving {
-        delay: secs(6),
-        ..Misbehaving::ending(End::CloseFails)
-    };
-    let state = result(PubSubCheck::new(bus).limits(secs(1), secs(5))).await;
-    assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
-    assert_eq!(detail(&state, "latency_ms"), 6_000.0);
+async fn the_limits_apply_even_if_unsubscribing_fails() {
+    for (unhealthy, status) in [(5, CheckStatus::Unhealthy), (7, CheckStatus::Degraded)] {
+        let bus = Misbehaving {
+            delay: secs(6),
+            ..Misbehaving::ending(End::CloseFails)
+        };
+        let state = result(PubSubCheck::new(bus).limits(secs(1), secs(unhealthy))).await;
+        assert_eq!(state.status(), status, "{state:?}");
+        assert_eq!(detail(&state, "latency_ms"), 6_000.0);
+    }
 }
 
 #[tokio::test(start_paused = true)]

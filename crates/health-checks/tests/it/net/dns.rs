@@ -12,6 +12,7 @@ async fn this_machine_resolves_names() {
     let state = run_once(localhost().expect_address(Ipv4Addr::LOCALHOST)).await;
     assert_healthy(&state);
     assert!(detail(&state, "answer_count").as_u64() >= Some(1));
+    assert!(detail(&state, "latency_ms").is_f64());
     let state = run_once(localhost().lower_limits(50, 50)).await;
     assert_unhealthy(&state, "at least 50 are required");
     let state = run_once(DnsCheck::new("no-such-host.invalid")).await;
