@@ -4,6 +4,7 @@ use std::process::Command;
 
 use health_checks::http::HttpCheck;
 use health_checks::tls::{ClientCertificate, Tls};
+use health_core::CheckStatus;
 
 use super::{assert_healthy, assert_unhealthy, nginx, run_once};
 use crate::authority::{Authority, Identity};
@@ -78,9 +79,14 @@ async fn a_refusal_by_http_shows_its_status() {
     assert_unhealthy(&state, "returned 400");
 
     let configured = Tls::with_config(tls.client_config().unwrap().into());
-    for tls in [tls, configured, Tls::not_verified()] {
+    for (tls, status) in [
+        (tls, CheckStatus::Healthy),
+        (configured, CheckStatus::Healthy),
+        (Tls::not_verified(), CheckStatus::Degraded),
+    ] {
         let known = with(&tls, &authority.issue("client", 60));
         let state = run_once(check(server.port, &known)).await;
+        assert_eq!(state.status(), status, "{state:?}");
         assert!(state.message().contains("returned 200"), "{state:?}");
     }
 }

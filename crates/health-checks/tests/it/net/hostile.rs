@@ -32,13 +32,16 @@ async fn a_silent_server_is_a_timeout() {
         raw::hang(&stream);
     });
     assert_times_out(http(begun), "no response in time").await;
-    let slow = raw::serve_http(|mut stream, _| {
-        let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\n");
-        raw::hang(&stream);
-    });
-    assert_times_out(http(slow), "the response body timed out").await;
-    // Without a body to check, the check does not wait for its end.
-    assert_healthy(&run_once(http(slow).max_body_bytes(0)).await);
+
+    for body in ["", "a"] {
+        let slow = raw::serve_http(move |mut stream, _| {
+            let _ = write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\n{body}");
+            raw::hang(&stream);
+        });
+        assert_times_out(http(slow), "the response body timed out").await;
+        // Without a body to check, the check does not wait for its end.
+        assert_healthy(&run_once(http(slow).max_body_bytes(0)).await);
+    }
 }
 
 #[tokio::test]

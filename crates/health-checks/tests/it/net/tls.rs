@@ -204,9 +204,13 @@ async fn a_self_signed_certificate_of_openssl_may_be_the_root() {
 async fn another_server_name_can_be_set() {
     let authority = Authority::new();
     let server = nginx::secure(&authority.issue("shop.example", 60), OK);
-    let check = CertificateCheck::new(&format!("localhost:{}", server.port));
+    let check = || CertificateCheck::new(&format!("localhost:{}", server.port));
 
-    let state = run_once(check.server_name("shop.example").tls(trusting(&authority))).await;
+    let name_first = check().server_name("shop.example");
+    assert_healthy(&run_once(name_first.tls(trusting(&authority))).await);
+
+    let tls_first = check().tls(trusting(&authority));
+    let state = run_once(tls_first.server_name("shop.example")).await;
     assert_healthy(&state);
     assert!(
         state
