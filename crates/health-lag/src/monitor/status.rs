@@ -173,15 +173,13 @@ impl FollowerStatus {
             remark: tracker.remark.clone(),
             warning: policy.warning,
             critical: policy.critical,
-            breach: tracker.breach(policy),
+            breach: tracker.breach(),
             breach_predicted: tracker.is_breach_predicted(),
             catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
             samples: tracker.samples,
             is_stuck: tracker.state.is_stuck,
             is_draining: tracker.trend().is_some_and(Trend::is_draining),
-            is_breach_conditional: tracker
-                .trend()
-                .is_some_and(|trend| trend.is_breach_conditional(policy.critical)),
+            is_breach_conditional: tracker.trend().is_some_and(Trend::is_breach_conditional),
             blocks_first_pass: last.is_some_and(|last| last.is_incomplete)
                 && policy.delay.is_zero(),
             stop: tracker.state.stop,
