@@ -235,6 +235,8 @@ fn read(
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
+
     use super::*;
 
     const COOKIE: u64 = 0x0123_4567_89ab_cdef;
@@ -337,6 +339,11 @@ mod tests {
         };
         // Fails each time on a machine without IPv6.
         let Some((_first, second, port)) = (0..10).find_map(bind_both) else {
+            // The test harness would hide `eprintln!`.
+            let _ = writeln!(
+                std::io::stderr(),
+                "skipped: no UDP port can be bound on both ::1 and 127.0.0.1"
+            );
             return;
         };
 
