@@ -32,6 +32,7 @@ mod prediction;
 mod recording;
 mod reports;
 mod routing_simulation;
+mod scenario;
 mod section;
 mod status;
 mod switchover;
