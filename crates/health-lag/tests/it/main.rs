@@ -19,6 +19,7 @@ mod check;
 mod custom_source;
 mod epochs;
 mod evidence;
+mod far_behind;
 mod first_pass;
 mod followers;
 #[cfg(target_os = "linux")]
