@@ -179,3 +179,26 @@ async fn a_delayed_follower_has_not_stopped_while_it_waits_within_its_limits() {
         assert_eq!(status.breach, Crossing::Never, "{status}");
     }
 }
+
+/// After an outage of 10 min, the subscriber applies two seconds of the log in each second, however
+/// many full pages they contain.
+#[tokio::test(start_paused = true)]
+async fn a_logical_follower_catches_up_when_its_falling_lag_ends() {
+    let samples = (0..1_300_u64).map(|second| {
+        let applied_until = second.min(2 * second.saturating_sub(600));
+        let sample = Sample::new(with_checkpoints(second), with_checkpoints(applied_until));
+        (secs(second), sample.logical(true))
+    });
+    assert_catch_up(&replay(LagOptions::new(), samples), 660..1_170, 0.95..1.05);
+}
+
+/// The lag grows until the follower has applied the write.
+#[tokio::test(start_paused = true)]
+async fn a_logical_follower_still_drains_after_a_bulk_write() {
+    let leader = |second| 100 * second + if second < 20 { 0 } else { 15_000 };
+    let samples = simulated(60, leader, |_| 1_000).map(|(at, sample)| (at, sample.logical(true)));
+    let statuses = replay(LagOptions::new(), samples);
+
+    assert_catch_up(&statuses, 24..32, 0.75..1.25);
+    assert!(!statuses.iter().any(|status| status.breach_predicted));
+}
