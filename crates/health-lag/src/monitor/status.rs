@@ -66,7 +66,8 @@ pub struct FollowerStatus {
     pub applied_per_second: Option<f64>,
     /// The growth of the lag in seconds per second. It is negative if the lag shrinks, 0 unless the
     /// samples clearly show a change, and `None` if the lag is unknown. After a bulk write it is
-    /// about 1, even while the backlog shrinks.
+    /// about 1, even while the backlog shrinks. [Far beyond](crate#far-behind) the critical limit,
+    /// it is a mean over minutes.
     pub growth: Option<f64>,
     /// The time for which the follower has been behind without progress; `None` if it is not
     /// behind.
@@ -105,6 +106,9 @@ pub struct FollowerStatus {
     pub breach_predicted: bool,
     /// The time until the follower has caught up, at the current rate. While a backlog
     /// [drains](crate#after-a-bulk-write), this is known even if the lag still grows.
+    ///
+    /// [Far beyond](crate#far-behind) the critical limit, the rate is a mean over minutes. The time
+    /// then holds steady through the leader's checkpoints, but follows a lasting change later.
     ///
     /// It is unknown while the lag is only a lower bound because the leader's recorded positions do
     /// not reach back to the follower's, as in a new monitor.
