@@ -142,6 +142,7 @@ groups:
     rules:
       # A node ends itself at the deadline of its shutdown (25 s). With a scrape interval of 15 s, the last scrape
       # before that sees at least 10 s. Some shutdowns that end in time fire this alert too.
+      # It cannot fire if traffic and metrics share a port, because that port closes after the drain delay (5 s).
       - alert: HealthShutdownSlow
         expr: max_over_time(health_shutdown_elapsed_seconds[5m]) >= 10
         labels: { severity: warning }
