@@ -143,9 +143,10 @@ async fn an_old_outage_hides_no_drain_of_a_follower_that_always_stays_a_little_b
     }
 }
 
-/// The leader is idle by then, so the backlog does not grow.
+/// The follower stops again in second 10,000. The leader is idle by then, so the backlog does not
+/// grow.
 #[tokio::test(start_paused = true)]
-async fn a_follower_that_stops_again_does_not_catch_up_after_30_s() {
+async fn a_pause_of_30_s_withdraws_the_catch_up() {
     let leader = |second: u64| steady(second.min(9_500));
     let capacity = |second| {
         if (9_000..10_000).contains(&second) {
@@ -183,7 +184,7 @@ async fn a_delayed_follower_has_not_stopped_while_it_waits_within_its_limits() {
 /// After an outage of 10 min, the subscriber applies two seconds of the log in each second, however
 /// many full pages they contain.
 #[tokio::test(start_paused = true)]
-async fn a_logical_follower_catches_up_when_its_falling_lag_ends() {
+async fn a_logical_follower_is_predicted_from_its_falling_lag() {
     let samples = (0..1_300_u64).map(|second| {
         let applied_until = second.min(2 * second.saturating_sub(600));
         let sample = Sample::new(with_checkpoints(second), with_checkpoints(applied_until));
