@@ -142,7 +142,8 @@ groups:
     rules:
       # A node ends itself at the deadline of its shutdown (25 s). With a scrape interval of 15 s, the last scrape
       # before that sees at least 10 s. Some shutdowns that end in time fire this alert too.
-      # It cannot fire if traffic and metrics share a port, because that port closes after the drain delay (5 s).
+      # It cannot fire if traffic and metrics share a port and the drain delay is under 10 s (5 s by default), because
+      # that port closes after the delay.
       - alert: HealthShutdownSlow
         expr: max_over_time(health_shutdown_elapsed_seconds[5m]) >= 10
         labels: { severity: warning }
