@@ -122,7 +122,7 @@ impl Pager {
         pager
     }
 
-    fn with_options(source: impl LagSource, options: LagOptions) -> Self {
+    pub fn with_options(source: impl LagSource, options: LagOptions) -> Self {
         let health = Health::new();
         let monitor = LagMonitor::with_options(&health, options).unwrap();
         let alerts = monitor.subscribe();

@@ -200,6 +200,18 @@ fn server_user() -> Option<(u32, u32)> {
     })
 }
 
+/// Connects to a `pgoutput` slot with `pg_recvlogical`, confirms the log up to `end`, and
+/// disconnects.
+pub fn read_slot(port: u16, slot: &str, publication: &str, end: &str) {
+    run_command(
+        program("pg_recvlogical")
+            .args(["--start", "--no-loop", "--file=/dev/null"])
+            .args(["--dbname", &admin_address(port), "--slot", slot])
+            .args(["--endpos", end, "--option=proto_version=1"])
+            .arg(format!("--option=publication_names={publication}")),
+    );
+}
+
 /// Ends a server by a fast shutdown, which frees its shared memory.
 pub fn end(server: Server) {
     server.end(rustix::process::Signal::INT);

@@ -1,12 +1,16 @@
 //! Replication slots: one that is consumed, one without a consumer, one that loses its log, one
-//! whose copy fails.
+//! whose copy fails, one that is read periodically.
 
+use std::time::Duration;
+
+use health_lag::LagOptions;
 use health_postgres::lag::PostgresSlots;
 use health_testkit::harness::{WAIT_LIMIT, until_async};
 use health_testkit::lag::{Pager, Polled, Routed};
-use health_testkit::postgres::{admin, admin_address, end, start};
+use health_testkit::postgres::{admin, admin_address, end, read_slot, start};
 use health_testkit::server::Server;
-use tokio::time::Instant;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
 
 use crate::lag::{WatchedSource, reading, sample, write};
 use crate::{retry, run, set};
@@ -177,5 +181,56 @@ async fn a_slot_retains_the_log_until_it_is_consumed_lost_or_dropped() {
     }
     all.no_data("feed", "the slot has lost its log").await;
     drop((all, logical));
+    end(server);
+}
+
+#[tokio::test]
+async fn a_periodic_slot_alerts_only_when_its_runs_have_stopped() {
+    const PERIOD: Duration = Duration::from_secs(10);
+    let server = start_with_logical_log().await;
+    let port = server.port;
+    let admin = admin(port).await;
+    run(&admin, "CREATE PUBLICATION shop FOR ALL TABLES").await;
+    for slot in ["abandoned", "ended", "running"] {
+        let create = format!("SELECT pg_create_logical_replication_slot('{slot}', 'pgoutput')");
+        run(&admin, &create).await;
+    }
+    // The write leaves the slot behind until its next run.
+    let run_consumer = async |slot: &'static str| {
+        let end = admin.query_one("SELECT pg_current_wal_flush_lsn()::text", &[]);
+        let end: String = end.await.unwrap().get(0);
+        let read = spawn_blocking(move || read_slot(port, slot, "shop", &end));
+        read.await.unwrap();
+        write(&admin, 1).await;
+    };
+
+    // The limits that the rustdoc suggests. A prediction could come before or after the warning.
+    let periodic = LagOptions::new()
+        .warning(PERIOD * 5 / 2)
+        .critical(PERIOD * 3)
+        .horizon(Duration::ZERO);
+    let out_of_reach = LagOptions::new()
+        .warning(Duration::from_mins(10))
+        .critical(Duration::from_mins(20));
+    let options = LagOptions::new()
+        .silence(Duration::from_secs(15))
+        .for_follower("abandoned", out_of_reach)
+        .for_follower("ended", periodic.clone())
+        .for_follower("running", periodic);
+    let slots = PostgresSlots::connect(&admin_address(port), 3).unwrap();
+    let mut pager = Pager::with_options(slots.periodic("ended").periodic("running"), options);
+
+    run_consumer("running").await;
+    run_consumer("ended").await;
+    let keep_running = async {
+        loop {
+            run_consumer("running").await;
+            sleep(PERIOD).await;
+        }
+    };
+    tokio::select! {
+        _ = pager.receives(&["abandoned stalled firing", "ended lag firing"]) => {}
+        () = keep_running => {}
+    }
     end(server);
 }
