@@ -53,7 +53,7 @@ impl Cluster {
     /// The receiver never returns to `None`. A member that cannot accept a later version keeps its
     /// value, and is degraded.
     ///
-    /// Cancel safe: a cancelled call does not register the document.
+    /// Cancel safe: a cancelled call does not register the document, and leaves no check.
     ///
     /// # Errors
     ///
