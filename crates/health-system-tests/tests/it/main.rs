@@ -13,6 +13,7 @@ mod checks_guide;
 mod cluster;
 mod databases_guide;
 mod diesel;
+mod dual_stack;
 mod everything;
 mod examples;
 mod graceful;
