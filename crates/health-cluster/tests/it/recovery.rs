@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use health_cluster::{MemoryStore, Recovery};
 use health_core::extension::Extension;
 use health_core::integration::extension_metrics;
@@ -13,6 +14,7 @@ use health_core::{CheckExt, ReporterSpec, Status, check_fn};
 use health_testkit::log::Log;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::{join, wait_for_leadership};
@@ -150,4 +152,26 @@ async fn a_change_of_weight_is_one_log_line_and_no_audit_entry() {
     assert_eq!(log.lines_with("weight=50").len(), 1);
     // Each audit entry is logged too.
     assert_eq!(log.lines_with("health::audit"), [""; 0]);
+}
+
+#[test]
+fn a_cancelled_serve_agent_starts_no_listener() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().max_blocking_threads(1).build();
+    runtime.unwrap().block_on(async {
+        let (health, cluster) = join("a", &MemoryStore::new()).await;
+        health.attach("requests", Requests(MINUTE)).unwrap();
+        let metrics = tokio::runtime::Handle::current().metrics();
+        let tasks = metrics.num_alive_tasks();
+
+        // The lookup of the name waits for this thread.
+        let (release, block) = crate::blocker();
+        drop(spawn_blocking(block));
+        assert!(cluster.serve_agent("localhost:0").now_or_never().is_none());
+        drop(release);
+
+        let agent = cluster.serve_agent("localhost:0").await.unwrap();
+        assert_eq!(metrics.num_alive_tasks(), tasks + 1);
+        TcpStream::connect(agent).await.unwrap();
+    });
 }

@@ -13,6 +13,7 @@
 
 mod blocking;
 mod broken_log;
+mod cancellation;
 mod closures;
 #[cfg(feature = "deserialize")]
 mod config;

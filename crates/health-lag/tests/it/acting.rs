@@ -231,6 +231,25 @@ async fn wait_for_needs_the_position_in_the_same_epoch() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cancelled_wait_for_ends_the_fast_polls_and_disturbs_no_other_wait() {
+    let (_health, monitor, source, polling) = polled().await;
+    let follower = monitor.follower("a").unwrap();
+    let wait = || follower.wait_for(101, secs(60));
+
+    assert!(timeout(MOMENT, wait()).await.is_err());
+    sleep(secs(10)).await;
+    let before = polling.state().polls;
+    sleep(secs(10)).await;
+    assert!(polling.state().polls - before <= 11, "one in each second");
+
+    let cancelled = async {
+        assert!(timeout(MOMENT, wait()).await.is_err());
+        source.set(&[("a", Sample::new(200, 101)), ("b", idle())]);
+    };
+    assert_eq!(tokio::join!(wait(), cancelled).0, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn polling_is_fast_only_while_a_call_needs_it() {
     let (_health, monitor) = started();
     let source = Source::new(0);

@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use health_lag::{
@@ -11,7 +12,7 @@ use health_lag::{
     Readings, Sample, SourceError,
 };
 use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{secs, started, unstarted};
 
@@ -144,6 +145,40 @@ async fn a_failed_poll_is_an_error_and_adds_no_sample() {
     polling.stop().await;
     assert!(watch.next().await.is_none());
     assert_eq!(script.max_running.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_next_loses_no_poll() {
+    let (_health, monitor) = started();
+    let script = ScriptedSource::new(&[PollBehaviour::Names(&["a"])]);
+    let poller = monitor.poll("db", script).interval(secs(10));
+    let mut polling = poller.start().unwrap();
+    assert_eq!(next(&mut polling).await.polls, 1);
+
+    // The second poll ends after the call has begun to wait, and before it is dropped.
+    let mut call = Box::pin(polling.next());
+    assert!(timeout(secs(1), &mut call).await.is_err());
+    sleep(secs(12)).await;
+    drop(call);
+
+    assert_eq!(next(&mut polling).await.polls, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn polling_stops_although_the_call_is_cancelled() {
+    let (_health, monitor) = started();
+    let script = ScriptedSource::new(&[PollBehaviour::Names(&["a"])]);
+    let mut polling = monitor.poll("db", script.clone()).start().unwrap();
+    next(&mut polling).await;
+
+    let mut stop = Box::pin(polling.stop());
+    let mut context = Context::from_waker(Waker::noop());
+    assert!(stop.as_mut().poll(&mut context).is_pending());
+    drop(stop);
+
+    sleep(secs(60)).await;
+    assert_eq!(script.begun.lock().unwrap().len(), 1);
+    assert!(monitor.follower("a").is_none());
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,6 +15,7 @@
 mod attempts;
 mod axum;
 mod broken_log;
+mod cancellation;
 mod clones;
 #[cfg(feature = "deserialize")]
 mod config;

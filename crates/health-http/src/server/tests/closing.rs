@@ -1,5 +1,6 @@
 //! A closing server serves all accepted and queued connections, and keeps its deadline.
 
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use crate::server::{Limits, Server};
@@ -234,6 +235,28 @@ fn a_dropped_handle_closes_and_a_detached_one_does_not() {
     let server = start(Limits::default());
     server.handle.detach();
     assert_eq!(Client::connect(server.address).get("/").status, 200);
+}
+
+#[test]
+fn a_cancelled_close_still_closes_gracefully() {
+    let server = start(Limits {
+        close_timeout: LONG,
+        ..no_timeouts()
+    });
+    let mut client = server.client();
+    client.request("/hold");
+    until("the request", || server.service.requests() == 1);
+
+    // The request keeps the call from completing.
+    let mut close = Box::pin(server.handle.close());
+    let mut context = Context::from_waker(Waker::noop());
+    assert!(close.as_mut().poll(&mut context).is_pending());
+    drop(close);
+    until_closed(server.address);
+
+    server.service.release.add_permits(1);
+    assert_eq!(client.reply().status, 200);
+    client.assert_closed();
 }
 
 /// Runs alone, because a process that another test is starting keeps the listener open until its
