@@ -184,7 +184,8 @@ pub enum Impact {
     Critical,
     /// The default: it can make the node degraded, never unhealthy.
     NonCritical,
-    /// It is shown, but never affects the node.
+    /// It is shown, but does not affect the node, except as a
+    /// [`startup`](crate::CheckExt::startup) check.
     Informational,
 }
 wire_names!(Impact {
