@@ -116,7 +116,8 @@ impl Follower {
     /// that the status and the alerts show the reason.
     ///
     /// The follower is at least degraded until its next sample. The monitor removes credentials
-    /// from the message, and keeps its first 256 bytes.
+    /// from the message, and keeps its first 256 bytes. It ignores an
+    /// [underlying error](SourceError::with_error), so put the cause into the message.
     ///
     /// # Examples
     ///
