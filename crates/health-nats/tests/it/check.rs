@@ -98,18 +98,24 @@ async fn an_unreachable_server_is_unhealthy() {
 #[tokio::test]
 async fn a_server_in_lame_duck_mode_is_degraded() {
     let server = start(&[]);
-    let monitored = Monitored::start(without_hysteresis(connect(&server)));
-    monitored
-        .run_until("a response", health_core::CheckState::is_healthy)
-        .await;
+    let checks = [connect(&server), shared(&server).await];
+    let checks = checks.map(|check| Monitored::start(without_hysteresis(check)));
+    for monitored in &checks {
+        monitored
+            .run_until("a response", health_core::CheckState::is_healthy)
+            .await;
+    }
+
     server.signal(Signal::USR2);
-    let state = monitored
-        .run_until("the lame duck", |state| {
-            state.status() == CheckStatus::Degraded
-        })
-        .await;
-    assert!(state.message().contains("about to shut down"), "{state:?}");
-    monitored.stop().await;
+    for monitored in checks {
+        let state = monitored
+            .run_until("the lame duck", |state| {
+                state.status() == CheckStatus::Degraded
+            })
+            .await;
+        assert!(state.message().contains("about to shut down"), "{state:?}");
+        monitored.stop().await;
+    }
 }
 
 #[tokio::test]
