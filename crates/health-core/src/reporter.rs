@@ -42,7 +42,8 @@ impl ReporterSpec {
         self.impact(Impact::Critical)
     }
 
-    /// Shows the reporter in reports, but never lets it affect the node's status.
+    /// Shows the reporter in reports, but does not let it affect the node's status. A
+    /// [`startup`](Self::startup) reporter still keeps the node unready until it has passed.
     pub fn informational(self) -> Self {
         self.impact(Impact::Informational)
     }

@@ -1,6 +1,6 @@
 //! The native JSON of reports and checks.
 //!
-//! Durations are whole nanoseconds, times are RFC 3339 in UTC, and names are sorted.
+//! Most durations are whole nanoseconds, times are RFC 3339 in UTC, and names are sorted.
 #![allow(missing_docs, reason = "`docs/formats.md` describes the fields")]
 
 use std::borrow::Cow;

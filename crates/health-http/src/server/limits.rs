@@ -17,8 +17,8 @@ pub(super) const BACKLOG: u16 = 1024;
 pub(crate) struct Limits {
     pub(super) connections: usize,
     pub(super) header_timeout: Duration,
-    /// After this time the next response closes the connection. A `write_timeout` later it is
-    /// closed anyway.
+    /// After this time the connection is closed. A request in progress has another
+    /// `write_timeout`.
     pub(super) max_age: Duration,
     /// The time between requests: longer than the interval of any common prober.
     pub(super) idle_timeout: Duration,

@@ -117,7 +117,8 @@ impl Follower {
     ///
     /// The follower is at least degraded until its next sample. The monitor removes credentials
     /// from the message, and keeps its first 256 bytes. It ignores an
-    /// [underlying error](SourceError::with_error), so put the cause into the message.
+    /// [underlying error](SourceError::with_error), so log that yourself, or quote it in the
+    /// message.
     ///
     /// # Examples
     ///

@@ -137,7 +137,7 @@ fn outcome(sources: &[FailingSource], followers: &[FollowerStatus]) -> Outcome {
         .iter()
         .max_by_key(|status| (health_status(status), status.lag_duration()));
     let (status, worst) = match (source, follower) {
-        // A failing source is the reason why its followers have no data.
+        // A failing source is the reason why its followers are stale or have no data.
         (Some(source), _) if Some(source.status) >= follower.map(health_status) => (
             source.status,
             format!("{}: {}", source.server, source.message),

@@ -97,7 +97,7 @@ impl PostgresStandby {
 
     /// Sets the primary to compare the standby with, which turns a lower bound into a proven lag.
     /// In a cascade, pass the server that accepts the writes. While that server does not respond,
-    /// the standby has no data.
+    /// the standby's lag is stale, and after 10 s by default the standby has no data.
     pub fn primary(mut self, primary: impl Into<ConnectionSource>) -> Self {
         self.primary = Some(primary.into());
         self
