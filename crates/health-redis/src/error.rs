@@ -1,5 +1,9 @@
 //! Converts the errors of the client.
 
+use std::error::Error;
+use std::io;
+use std::sync::Arc;
+
 use health_checks::server::{ErrorKind, ServerError, Stage};
 use health_core::BoxError;
 use redis::RedisError;
@@ -16,6 +20,7 @@ pub(crate) fn server_error(error: RedisError) -> ServerError {
         _ if error.is_connection_refusal() => ErrorKind::Refused,
         redis::ErrorKind::AuthenticationFailed => ErrorKind::Credentials,
         redis::ErrorKind::Io if error.is_connection_dropped() => ErrorKind::Ended,
+        redis::ErrorKind::Io if is_tls_error(&error) => ErrorKind::Tls,
         redis::ErrorKind::Io => ErrorKind::Unreachable,
         redis::ErrorKind::Parse | redis::ErrorKind::UnexpectedReturnType => {
             ErrorKind::UnexpectedAnswer
@@ -23,6 +28,16 @@ pub(crate) fn server_error(error: RedisError) -> ServerError {
         _ => ErrorKind::Other,
     };
     ServerError::new(kind).quoting(without_arguments(&error.to_string()))
+}
+
+/// Whether rustls caused the error. With TLS 1.3, a server rejects a client certificate only after
+/// the handshake, so the first command gets that error.
+fn is_tls_error(error: &RedisError) -> bool {
+    error
+        .source()
+        .and_then(|source| source.downcast_ref::<Arc<dyn Error + Send + Sync>>())
+        .and_then(|source| source.downcast_ref::<io::Error>())
+        .is_some_and(|error| ErrorKind::from_io(error) == ErrorKind::Tls)
 }
 
 /// Converts an error of the service's `MultiplexedConnection`, and adds the remedy if the
@@ -89,8 +104,6 @@ pub(crate) fn adapter_error(error: ServerError) -> BoxError {
 
 #[cfg(test)]
 mod tests {
-    use std::io;
-
     use super::*;
 
     #[test]
