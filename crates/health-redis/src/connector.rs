@@ -18,6 +18,8 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::NAME;
@@ -33,7 +35,7 @@ pub(crate) type Node = (String, u16);
 pub(crate) struct Connector {
     info: ConnectionInfo,
     /// `None` also for a client of the service, which has its own TLS settings.
-    tls: Option<TlsConnector>,
+    tls: Option<ClientConfig>,
     resolver: Resolver,
 }
 
@@ -86,10 +88,9 @@ impl Connector {
             url.set_scheme("redis").map_err(|()| invalid_url())?;
         }
         let info = url.into_connection_info().map_err(|_| invalid_url())?;
-        let config = tls.map(|tls| tls.client_config()).transpose()?;
         Ok(Self {
             info,
-            tls: config.map(|config| Arc::new(config).into()),
+            tls: tls.map(|tls| tls.client_config()).transpose()?,
             resolver: Resolver::default(),
         })
     }
@@ -122,10 +123,14 @@ impl Connector {
                 return self.connect_through_client(node, config).await;
             };
 
-            let stream = match (handshake(tls, address, host).await, self.server()) {
+            // A resumed session would hide an expired certificate from each renewal.
+            let mut tls = tls.clone();
+            tls.resumption = Resumption::disabled();
+
+            let stream = match (handshake(&tls, address, host).await, self.server()) {
                 // Managed clusters announce IP addresses, but have a certificate for the name in
                 // the URL.
-                (Err(_), Some((name, _))) if name != *host => handshake(tls, address, &name).await,
+                (Err(_), Some((name, _))) if name != *host => handshake(&tls, address, &name).await,
                 (stream, _) => stream,
             };
 
@@ -157,7 +162,8 @@ impl Connector {
         })
     }
 
-    /// Opens a connection for subscriptions.
+    /// Opens a connection for subscriptions. It resumes TLS sessions, so that an expired
+    /// certificate does not at once fail a check that subscribes in each run.
     pub(crate) async fn subscriber(&self) -> Result<PubSub, ServerError> {
         let Some((host, port)) = &self.server() else {
             return self.subscriber_through_client(None).await;
@@ -220,7 +226,7 @@ fn config_without_timeouts() -> AsyncConnectionConfig {
 }
 
 async fn handshake(
-    tls: &TlsConnector,
+    tls: &ClientConfig,
     address: SocketAddr,
     host: &str,
 ) -> Result<TlsStream<TcpStream>, ServerError> {
@@ -228,7 +234,8 @@ async fn handshake(
         .map_err(|error| ServerError::new(ErrorKind::Tls).quoting(error))?;
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
-    let stream = tls.connect(name, stream).await;
+    let connector = TlsConnector::from(Arc::new(tls.clone()));
+    let stream = connector.connect(name, stream).await;
     // A server at its limit of clients closes the connection before the handshake.
     stream.map_err(|error| match ErrorKind::from_io(&error) {
         ErrorKind::Ended => error.into(),
