@@ -49,3 +49,4 @@ mod template;
 pub mod tls;
 #[cfg(unix)]
 pub mod traffic;
+pub mod warnings;

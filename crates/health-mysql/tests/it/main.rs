@@ -22,3 +22,4 @@ mod port_checks;
 mod tls;
 mod topology;
 mod traffic;
+mod warnings;

@@ -1,5 +1,7 @@
 //! Servers that accept only TLS.
 
+use std::cell::RefCell;
+use std::fs;
 use std::process::Command;
 
 use async_nats::ConnectOptions;
@@ -11,6 +13,8 @@ use health_testkit::authority::Authority;
 use health_testkit::harness::block_on;
 use health_testkit::server::{Server, free_port};
 use health_testkit::tls::{self, Files, passes};
+use health_testkit::warnings::rejected_logins_only_degrade;
+use rustix::process::Signal;
 
 use crate::url;
 
@@ -95,4 +99,38 @@ async fn a_private_authority_and_a_client_certificate() {
         ConnectionSource::connect_with(&url, options).unwrap(),
     ))
     .await;
+}
+
+#[tokio::test]
+async fn an_expired_certificate_only_degrades() {
+    let authority = Authority::new();
+    let files = Files::new(&authority, "localhost");
+    let Files {
+        certificate, key, ..
+    } = &files;
+    let tls = format!("tls {{ cert_file: {certificate:?}, key_file: {key:?} }}");
+    // Only a server with a configuration file can reload its certificate.
+    let server = RefCell::new(Server::start(move |directory, port| {
+        let config = directory.join("config");
+        fs::write(&config, format!("listen: 127.0.0.1:{port}\n{tls}")).unwrap();
+        let mut command = Command::new("nats-server");
+        command.arg("--config").arg(config);
+        command
+    }));
+    let url = format!("tls://localhost:{}", server.borrow().port);
+    let options = ConnectOptions::new().add_root_certificates((&files.root).into());
+
+    let expire = async {
+        let expired = authority.issue("localhost", -1);
+        fs::write(certificate, expired.certificate).unwrap();
+        fs::write(key, expired.key).unwrap();
+        server.borrow().signal(Signal::HUP);
+    };
+    let restart = async {
+        server.borrow_mut().kill();
+        server.borrow_mut().restart();
+    };
+    let source = || ConnectionSource::connect_with(&url, options.clone()).unwrap();
+    let check = || NatsCheck::new(source()).into();
+    rejected_logins_only_degrade(check, expire, restart, "expired").await;
 }

@@ -26,6 +26,7 @@ mod switchover;
 mod synchronous;
 mod tls;
 mod traffic;
+mod warnings;
 
 use std::time::Duration;
 

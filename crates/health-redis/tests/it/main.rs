@@ -21,6 +21,7 @@ mod failover;
 mod lag;
 mod tls;
 mod traffic;
+mod warnings;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

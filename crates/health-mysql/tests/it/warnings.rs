@@ -1,0 +1,137 @@
+//! Early warnings leave a node ready: rejected logins, and a server that is full.
+
+use std::fs;
+
+use health_mysql::lag::MysqlReplica;
+use health_mysql::{ConnectionSource, MysqlCheck};
+use health_testkit::authority::Authority;
+use health_testkit::lag::as_check;
+use health_testkit::mysql::{self, address, mariadb_or_mysql};
+use health_testkit::warnings::{
+    a_full_server_only_degrades, rejected_logins_only_degrade, works_while_logins_are_rejected,
+};
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Opts};
+
+use crate::check::connect;
+use crate::lag::run;
+
+/// Runs `sql` as the superuser.
+async fn execute(port: u16, sql: &str) {
+    let mut admin = mysql::admin(port).await;
+    run(&mut admin, sql).await;
+    admin.disconnect().await.unwrap();
+}
+
+async fn end_connections(port: u16) {
+    let mut admin = mysql::admin(port).await;
+    let sql = "SELECT id FROM information_schema.processlist WHERE user = 'app'";
+    for id in admin.query::<u64, _>(sql).await.unwrap() {
+        // The connection may have ended meanwhile.
+        let _ = admin.query_drop(format!("KILL {id}")).await;
+    }
+    admin.disconnect().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_changed_password_only_degrades() {
+    let server = mysql::start().await;
+    let port = server.port;
+
+    rejected_logins_only_degrade(
+        || connect(port).into(),
+        execute(port, "ALTER USER app IDENTIFIED BY 'rotated'"),
+        end_connections(port),
+        "Access denied",
+    )
+    .await;
+
+    mysql::end(server);
+}
+
+/// The check's own logins with the old password block the account.
+#[tokio::test]
+async fn a_blocked_account_only_degrades() {
+    let server = mysql::start().await;
+    let port = server.port;
+    let block = mariadb_or_mysql(
+        "ALTER USER app IDENTIFIED BY 'rotated'; SET GLOBAL max_password_errors = 1",
+        "ALTER USER app IDENTIFIED BY 'rotated' FAILED_LOGIN_ATTEMPTS 1 PASSWORD_LOCK_TIME 1",
+    );
+
+    rejected_logins_only_degrade(
+        || connect(port).into(),
+        execute(port, block),
+        end_connections(port),
+        "is blocked",
+    )
+    .await;
+
+    mysql::end(server);
+}
+
+#[tokio::test]
+async fn an_expired_certificate_only_degrades() {
+    let authority = Authority::new();
+    let server = mysql::start_with_tls(authority.issue("localhost", 60), &authority.root);
+    let port = server.port;
+    mysql::create_users(port).await;
+    let root = server.directory().join("ssl-ca");
+    let url = format!("{}?ssl-ca={}", address("app", port), root.display());
+
+    let expire = async {
+        let expired = authority.issue("localhost", -1);
+        fs::write(server.directory().join("ssl-cert"), expired.certificate).unwrap();
+        fs::write(server.directory().join("ssl-key"), expired.key).unwrap();
+        let reload = mariadb_or_mysql("FLUSH SSL", "ALTER INSTANCE RELOAD TLS");
+        execute(port, reload).await;
+    };
+    rejected_logins_only_degrade(
+        || MysqlCheck::connect(&url).unwrap().into(),
+        expire,
+        end_connections(port),
+        "certificate expired",
+    )
+    .await;
+
+    mysql::end(server);
+}
+
+#[tokio::test]
+async fn a_lag_source_keeps_polling_after_a_changed_password() {
+    let primary = mysql::start().await;
+    let replica = mysql::start_replica(&primary).await;
+    let connection = ConnectionSource::connect(&address("watcher", replica.port)).unwrap();
+    let source = MysqlReplica::new("replica", connection);
+
+    let change = execute(replica.port, "ALTER USER watcher IDENTIFIED BY 'rotated'");
+    works_while_logins_are_rejected(as_check(source), change, "Access denied").await;
+
+    mysql::end(replica);
+    mysql::end(primary);
+}
+
+#[tokio::test]
+async fn a_full_server_only_degrades_without_limits() {
+    let server = mysql::start().await;
+    let port = server.port;
+    // The server stays above 95 % even if a connection of the setup ends late.
+    execute(port, "SET GLOBAL max_connections = 60").await;
+    let opts = Opts::from_url(&(address("app", port) + "?prefer_socket=false")).unwrap();
+
+    let fill = async {
+        let mut clients = Vec::new();
+        while let Ok(client) = Conn::new(opts.clone()).await {
+            clients.push(client);
+        }
+        clients
+    };
+    let watching = connect(port).watch_connections();
+    let limited = connect(port).limits(0.8, 0.95);
+    let clients = a_full_server_only_degrades(watching, limited, fill, "connections in use").await;
+
+    for mut client in clients {
+        run(&mut client, "SELECT 1").await;
+    }
+    mysql::end(server);
+}
