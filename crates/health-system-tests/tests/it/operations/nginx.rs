@@ -1,10 +1,16 @@
 //! nginx in front of two nodes. It notices an outage only by failed requests.
 
+use axum::{Router, routing};
+use health_core::{Aggregation, CheckExt, Group, Health, Probe, check_fn};
+use health_http::{HealthService, axum::RouterExt};
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
+
 use super::file::File;
 use super::mute::Mute;
 use super::pair::{Pair, answering, host, only};
 use super::program::{Program, free_address, get, run};
-use crate::process::Directory;
+use crate::process::{Directory, until};
 
 /// A running nginx, and its address.
 fn start(directory: &Directory, nodes: [&str; 2], failures: &str) -> (Program, String) {
@@ -53,7 +59,7 @@ fn nginx_tries_the_other_node() {
     pair.directory.remove("db-b");
     pair.b.wait_for("/ready", 503);
     assert_eq!(answering(&front), only(&["503"]));
-    let (code, body) = get(&format!("http://{front}/health"));
+    let (code, body) = get(&format!("http://{front}/"));
     assert_eq!(
         (code, body.as_str()),
         (503, r#"{"error":"no node is ready"}"#)
@@ -70,9 +76,7 @@ fn nginx_stops_using_a_node_after_two_failures() {
     let service = Mute::start();
     let nodes = [&service.address, host(&pair.b)];
     let (mut nginx, front) = start(&pair.directory, nodes, "max_fails=2 fail_timeout=1h");
-    nginx.wait("an answer", || {
-        get(&format!("http://{front}/health")).0 == 200
-    });
+    nginx.wait("an answer", || get(&format!("http://{front}/")).0 == 200);
 
     for _ in 0..10 {
         assert_eq!(answering(&front), only(&["b"]));
@@ -87,7 +91,7 @@ fn nginx_does_not_repeat_requests_that_are_not_idempotent() {
     let nodes = [&service.address, host(&pair.b)];
     // The node is tried again regularly.
     let (mut nginx, front) = start(&pair.directory, nodes, "max_fails=0");
-    let url = format!("http://{front}/health");
+    let url = format!("http://{front}/");
     nginx.wait("an answer", || get(&url).0 == 200);
 
     let _ = service.take();
@@ -114,4 +118,91 @@ fn nginx_does_not_repeat_requests_that_are_not_idempotent() {
     let lost = codes.iter().filter(|code| *code == "503").count();
     assert!(lost > 1);
     assert_eq!(service.take(), lost);
+}
+
+/// Serves a node that is ready, although its other probes, its checks and its group fail. Returns
+/// its address.
+fn serve_failing_node(runtime: &Runtime, id: &str, prefix: &str) -> String {
+    let _context = runtime.enter();
+    let health = Health::builder().node_id(id).build();
+    let failing = |name| check_fn(name, |_| async { false });
+    let memory = failing("memory").critical().probes(Probe::Health);
+    let event_loop = failing("loop").critical().probes(Probe::Live);
+    for check in [failing("cache").tag("caches"), memory, event_loop] {
+        health.register(check.thresholds(1, 1)).unwrap();
+    }
+    let group = Group::tagged("caches", "caches").aggregation(Aggregation::Any);
+    health.register_group(group).unwrap();
+    health.start().unwrap();
+    until("a ready node that fails liveness", || {
+        health.verdict(Probe::Ready).passing && !health.verdict(Probe::Live).passing
+    });
+
+    let body = format!(r#"{{"node_id":"{id}"}}"#);
+    let app = Router::new()
+        .route("/", routing::get(async || body))
+        .with_health(HealthService::builder(&health).details().prefix(prefix));
+    let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    runtime.spawn(axum::serve(listener, app).into_future());
+    address
+}
+
+#[test]
+fn no_health_endpoint_of_a_ready_node_counts_as_its_failure() {
+    let runtime = Runtime::new().unwrap();
+    for prefix in ["", "/internal"] {
+        let directory = Directory::new("nginx-ready");
+        let [a, b] = ["a", "b"].map(|id| serve_failing_node(&runtime, id, prefix));
+        let (mut nginx, front) = start(&directory, [&a, &b], "max_fails=2 fail_timeout=1h");
+        nginx.wait("both", || answering(&front) == only(&["a", "b"]));
+
+        for path in [
+            "/health/checks/cache",
+            "/health/groups/caches",
+            "/health",
+            "/health/",
+            "/health?format=kubernetes",
+            "/actuator/health",
+            "/actuator/health/cache",
+            "/actuator/health/caches/cache",
+            "/actuator/health/liveness",
+            "/health/live",
+            "/health/liveness",
+            "/healthz",
+            "/live",
+            "/livez/",
+        ] {
+            for _ in 0..5 {
+                let (code, body) = get(&format!("http://{front}{prefix}{path}"));
+                assert_eq!(code, 503, "{path}: {body}");
+                assert!(!body.contains("no node is ready"), "{path}: {body}");
+            }
+        }
+        assert_eq!(answering(&front), only(&["a", "b"]));
+    }
+}
+
+#[test]
+fn an_unready_or_a_dead_node_counts_as_failed_on_a_health_endpoint() {
+    let pair = Pair::start("nginx-probes");
+    let service = Mute::start();
+    pair.directory.remove("db-a");
+    pair.a.wait_for("/ready", 503);
+
+    for (failing, path) in [
+        (host(&pair.a), "/ready"),
+        (host(&pair.a), "/health/ready"),
+        (&service.address, "/health"),
+    ] {
+        let nodes = [failing, host(&pair.b)];
+        let (mut nginx, front) = start(&pair.directory, nodes, "max_fails=2 fail_timeout=1h");
+        let url = format!("http://{front}{path}");
+        nginx.wait("an answer", || get(&url).0 == 200);
+
+        for _ in 0..10 {
+            assert_eq!(get(&url).0, 200, "{path}");
+        }
+    }
+    assert_eq!(service.take(), 2);
 }

@@ -51,10 +51,12 @@ pub(super) fn port(node: &Node) -> &str {
 }
 
 /// The nodes that answer 20 requests to a proxy, and the status codes of the proxy itself.
+///
+/// The report at `/` stands in for a route of the application, which fails on an unready node.
 pub(super) fn answering(proxy: &str) -> BTreeSet<String> {
     (0..20)
         .map(|_| {
-            let (code, body) = get(&format!("http://{proxy}/health"));
+            let (code, body) = get(&format!("http://{proxy}/"));
             let json = serde_json::from_str(&body).unwrap_or(serde_json::Value::Null);
             match (code, json["node_id"].as_str()) {
                 (200, Some(node)) => node.to_owned(),
