@@ -3,16 +3,22 @@
 //!
 //! ```
 //! # #[cfg(feature = "mysql_async")]
-//! # fn watch(db1: mysql_async::Pool, db2: mysql_async::Pool) -> Result<(), Box<dyn std::error::Error>> {
+//! # fn watch() -> Result<(), Box<dyn std::error::Error>> {
 //! use health_lag::LagMonitor;
+//! use health_mysql::ConnectionSource;
 //! use health_mysql::lag::MysqlReplica;
 //!
+//! let db1 = ConnectionSource::connect("mysql://watcher:secret@db1")?;
+//! let db2 = ConnectionSource::connect("mysql://watcher:secret@db2")?;
 //! # let health = health_core::Health::new();
 //! let monitor = LagMonitor::new(&health)?;
 //! monitor.poll("db1", MysqlReplica::new("db2", db2).primary(db1)).start()?;
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! A source also takes a pool. Prefer a separate one: a poll that times out behind the service's
+//! queries counts as an outage of the source.
 //!
 //! | source | position | needs |
 //! |---|---|---|

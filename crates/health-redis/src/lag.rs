@@ -2,13 +2,13 @@
 //! replica by itself.
 //!
 //! ```
-//! # fn watch(connection: redis::aio::ConnectionManager) -> Result<(), Box<dyn std::error::Error>> {
+//! # fn watch() -> Result<(), Box<dyn std::error::Error>> {
 //! use health_lag::LagMonitor;
 //! use health_redis::lag::RedisPrimary;
 //!
 //! # let health = health_core::Health::new();
 //! let monitor = LagMonitor::new(&health)?;
-//! monitor.poll("cache", RedisPrimary::new(connection, 2)).start()?;
+//! monitor.poll("cache", RedisPrimary::connect("redis://cache", 2)?).start()?;
 //! # Ok(())
 //! # }
 //! ```
@@ -89,8 +89,9 @@ pub struct RedisPrimary {
 }
 
 impl RedisPrimary {
-    /// Creates a source that queries the primary through the service's
-    /// [connection, pool or client](ConnectionSource).
+    /// Creates a source that queries the primary through a
+    /// [connection, pool or client](ConnectionSource). Prefer a separate one: a poll that times out
+    /// behind the service's commands counts as an outage of the source.
     ///
     /// `replicas` is the number of replicas that should be connected: see [`Expected::AtLeast`].
     pub fn new(source: impl Into<ConnectionSource>, replicas: usize) -> Self {
@@ -142,9 +143,11 @@ pub struct RedisReplica {
 }
 
 impl RedisReplica {
-    /// Creates a source that queries the replica through the service's
-    /// [connection, pool or client](ConnectionSource). `name` is the follower's name in messages
-    /// and metrics.
+    /// Creates a source that queries the replica through a
+    /// [connection, pool or client](ConnectionSource). Prefer a separate one: a poll that times out
+    /// behind the service's commands counts as an outage of the source.
+    ///
+    /// `name` is the follower's name in messages and metrics.
     pub fn new(name: impl Into<String>, replica: impl Into<ConnectionSource>) -> Self {
         Self {
             name: name.into(),

@@ -32,10 +32,13 @@ const SHARED_DOMAIN: &str = "it and its primary follow each other and are writab
 /// # Examples
 ///
 /// ```
+/// # #[cfg(feature = "mysql_async")]
+/// # fn example(monitor: health_lag::LagMonitor) -> Result<(), Box<dyn std::error::Error>> {
+/// use health_mysql::ConnectionSource;
 /// use health_mysql::lag::MysqlReplica;
-/// # use health_mysql::ConnectionSource as Pool;
 ///
-/// # fn example(monitor: health_lag::LagMonitor, db1: Pool, db2: Pool) -> Result<(), health_lag::LagError> {
+/// let db1 = ConnectionSource::connect("mysql://watcher:secret@db1")?;
+/// let db2 = ConnectionSource::connect("mysql://watcher:secret@db2")?;
 /// monitor.poll("db1", MysqlReplica::new("db2", db2).primary(db1)).start()?;
 /// # Ok(()) }
 /// ```

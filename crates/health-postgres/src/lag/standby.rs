@@ -72,8 +72,11 @@ pub struct PostgresStandby {
 }
 
 impl PostgresStandby {
-    /// Creates a source that queries the standby through the service's
-    /// [pool or client](ConnectionSource). `name` is the follower's name in messages and metrics.
+    /// Creates a source that queries the standby through a [pool or client](ConnectionSource).
+    /// Prefer a separate one: a poll that times out behind the service's queries counts as an
+    /// outage of the source.
+    ///
+    /// `name` is the follower's name in messages and metrics.
     pub fn new(name: impl Into<String>, source: impl Into<ConnectionSource>) -> Self {
         Self {
             name: name.into(),
