@@ -63,7 +63,6 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
         health = health.maintenance_file(path);
     }
     let health = health.build();
-    // Comes first, so that a signal during a slow start begins an orderly shutdown.
     let shutdown = flags
         .shutdown
         .shutdown(&health)
