@@ -1,6 +1,6 @@
 //! Queries through a pool. Compiled once for each version of `sqlx`.
 
-use std::io::ErrorKind::NotFound;
+use std::io::ErrorKind::{InvalidData, NotFound};
 use std::pin::pin;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -161,7 +161,7 @@ where
         let result = finish_login(deadline, Box::pin(login)).await;
         // After any other error the run's next query logs in again, or it would report an outage as
         // a busy pool.
-        if result.as_ref().err().is_none_or(rejects_credentials) {
+        if result.as_ref().err().is_none_or(is_rejected_login) {
             *lock(&self.diagnosed_run) = Some(deadline);
         }
         result
@@ -205,8 +205,8 @@ fn is_refusal(error: &ServerError) -> bool {
     matches!(error.kind(), NotReady | Refused | TooManyConnections)
 }
 
-fn rejects_credentials(error: &ServerError) -> bool {
-    *error.kind() == ErrorKind::Credentials
+fn is_rejected_login(error: &ServerError) -> bool {
+    error.kind().is_rejected_login()
 }
 
 /// Explains a timeout of the pool by the result of a `login`. It stays a timeout only if the server
@@ -216,7 +216,7 @@ fn explain(error: ServerError, login: Result<(), ServerError>) -> ServerError {
         _ if !is_pool_timeout(&error) => error,
         Ok(()) => error,
         // The open connections still work, but the next restart would fail with this rejection.
-        Err(rejection) if rejects_credentials(&rejection) => error.quoting(rejection),
+        Err(rejection) if is_rejected_login(&rejection) => error.quoting(rejection),
         Err(outage) => outage,
     }
 }
@@ -235,6 +235,10 @@ pub fn server_error(error: Error, classify: Classify) -> ServerError {
         Error::Io(error) if error.kind() == NotFound => {
             ServerError::new(MISSING_FILE).quoting(error)
         }
+        // This is how rustls reports an error. A malformed response is an `Error::Protocol`.
+        Error::Io(error) if error.kind() == InvalidData => {
+            ServerError::new(ErrorKind::Tls).quoting(error)
+        }
         Error::Io(error) => error.into(),
         Error::Tls(error) => ServerError::new(ErrorKind::Tls).quoting(error),
         // The text may contain bytes of another protocol.
@@ -242,5 +246,24 @@ pub fn server_error(error: Error, classify: Classify) -> ServerError {
         Error::PoolTimedOut => ServerError::new(ErrorKind::TimedOut(Stage::Pool)),
         Error::PoolClosed => ServerError::new(ErrorKind::PoolClosed),
         _ => ServerError::new(ErrorKind::Other).quoting(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    /// A service that only uses sqlx does not build the code that recognizes the errors of rustls.
+    #[test]
+    fn an_error_of_rustls_is_recognized_by_its_kind() {
+        for (kind, expected) in [
+            (InvalidData, ErrorKind::Tls),
+            (io::ErrorKind::ConnectionReset, ErrorKind::Ended),
+        ] {
+            let error = server_error(Error::Io(kind.into()), |_| ErrorKind::Other);
+            assert_eq!(*error.kind(), expected);
+        }
     }
 }

@@ -43,17 +43,17 @@ pub async fn only_an_outage_fails_full_pools<T>(
 }
 
 /// Asserts that critical checks on pools that `fill_pools` has just filled are only degraded after
-/// `change_password`, and that they quote the server's `refusal`. They recover on the old
+/// `reject_logins`, and that they quote the server's `refusal`. They recover on the old
 /// connections.
-pub async fn full_pools_survive_a_changed_password<T>(
+pub async fn full_pools_survive_rejected_logins<T>(
     checks: impl IntoIterator<Item = Registration>,
     fill_pools: impl Future<Output = T>,
-    change_password: impl Future<Output = ()>,
+    reject_logins: impl Future<Output = ()>,
     refusal: &str,
 ) {
     let checks = start_on_pools(checks).await;
     let connections = fill_pools.await;
-    change_password.await;
+    reject_logins.await;
     for check in &checks {
         let state = check.run_until(refusal, |state| state.message().contains(refusal));
         let state = state.await;

@@ -12,7 +12,7 @@ use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::harness::{Monitored, WAIT_LIMIT, result};
 use health_testkit::mysql::{self, address};
 use health_testkit::outage::{
-    full_pools_survive_a_changed_password, only_an_outage_fails_full_pools, suspend_until_timeout,
+    full_pools_survive_rejected_logins, only_an_outage_fails_full_pools, suspend_until_timeout,
 };
 use health_testkit::proxy::Proxy;
 use health_testkit::server::Server;
@@ -108,7 +108,7 @@ async fn a_full_pool_survives_a_changed_password_and_a_new_pool_names_it() {
     };
     let change = admin.query_drop("ALTER USER app@'%' IDENTIFIED BY 'rotated'");
     let change = async { change.await.unwrap() };
-    full_pools_survive_a_changed_password(checks, fill, change, REFUSAL).await;
+    full_pools_survive_rejected_logins(checks, fill, change, REFUSAL).await;
     for empty in pooled(&address, 1) {
         assert_failed_with(&*result(empty).await, REFUSAL);
     }

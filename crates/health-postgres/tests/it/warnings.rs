@@ -2,19 +2,26 @@
 
 use std::fs;
 
+use health_checks::tls::Tls;
 use health_postgres::PostgresCheck;
 use health_postgres::lag::PostgresPrimary;
 use health_testkit::authority::Authority;
 use health_testkit::lag::as_check;
+use health_testkit::outage::full_pools_survive_rejected_logins;
 use health_testkit::postgres::{self, address};
+use health_testkit::server::Server;
 use health_testkit::warnings::{
     a_full_server_only_degrades, rejected_logins_only_degrade, works_while_logins_are_rejected,
 };
+use tokio_postgres::Client;
+use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::{connect, run};
+use crate::{connect, deadpool, run, sqlx, sqlx08};
 
 const CHANGE_PASSWORD: &str = "ALTER ROLE app PASSWORD 'rotated'";
 const WRONG_PASSWORD: &str = "password authentication failed for user \"app\"";
+const REVOKE_PRIVILEGE: &str = "REVOKE CONNECT ON DATABASE service FROM app, PUBLIC";
+const NO_PRIVILEGE: &str = "permission denied for database";
 const END_CONNECTIONS: &str =
     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'";
 
@@ -25,12 +32,9 @@ async fn a_revoked_privilege_or_a_changed_password_only_degrades() {
 
     rejected_logins_only_degrade(
         || connect(server.port).into(),
-        run(
-            &admin,
-            "REVOKE CONNECT ON DATABASE service FROM app, PUBLIC",
-        ),
+        run(&admin, REVOKE_PRIVILEGE),
         run(&admin, END_CONNECTIONS),
-        "permission denied for database",
+        NO_PRIVILEGE,
     )
     .await;
 
@@ -46,6 +50,13 @@ async fn a_revoked_privilege_or_a_changed_password_only_degrades() {
     postgres::end(server);
 }
 
+async fn expire_certificate(server: &Server, admin: &Client, authority: &Authority) {
+    let expired = authority.issue("localhost", -1);
+    fs::write(server.directory().join("server.crt"), expired.certificate).unwrap();
+    fs::write(server.directory().join("server.key"), expired.key).unwrap();
+    run(admin, "SELECT pg_reload_conf()").await;
+}
+
 #[tokio::test]
 async fn an_expired_certificate_only_degrades() {
     let authority = Authority::new();
@@ -56,19 +67,60 @@ async fn an_expired_certificate_only_degrades() {
     let address = address("app", server.port);
     let address = format!("{address}?sslmode=verify-ca&sslrootcert={}", root.display());
 
-    let expire = async {
-        let expired = authority.issue("localhost", -1);
-        fs::write(server.directory().join("server.crt"), expired.certificate).unwrap();
-        fs::write(server.directory().join("server.key"), expired.key).unwrap();
-        run(&admin, "SELECT pg_reload_conf()").await;
-    };
     rejected_logins_only_degrade(
         || PostgresCheck::connect(&address).unwrap().into(),
-        expire,
+        expire_certificate(&server, &admin, &authority),
         run(&admin, END_CONNECTIONS),
         "certificate expired",
     )
     .await;
+
+    postgres::end(server);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_pool_survives_an_expired_certificate() {
+    let authority = Authority::new();
+    let server = postgres::start_with_tls(authority.issue("localhost", 60)).await;
+    let admin = postgres::admin(server.port).await;
+    let tls = Tls::with_roots_pem(&authority.root).unwrap();
+    let tls = MakeRustlsConnect::new(tls.client_config().unwrap());
+    let address = address("app", server.port).replace("127.0.0.1", "localhost");
+    let manager = deadpool_postgres::Manager::new(address.parse().unwrap(), tls);
+    let pool = deadpool_postgres::Pool::builder(manager).max_size(1);
+    let pool = pool.build().unwrap();
+
+    let checks = [PostgresCheck::new(pool.clone()).into()];
+    let fill = async { pool.get().await.unwrap() };
+    let expire = expire_certificate(&server, &admin, &authority);
+    full_pools_survive_rejected_logins(checks, fill, expire, "certificate expired").await;
+
+    postgres::end(server);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_pool_survives_a_revoked_privilege() {
+    let server = postgres::start().await;
+    let admin = postgres::admin(server.port).await;
+    let address = address("app", server.port);
+    let deadpool = deadpool(&address, 1);
+    let new = sqlx(&address, 1);
+    let old = sqlx08(&address, 1);
+
+    let checks = [
+        PostgresCheck::new(deadpool.clone()).into(),
+        PostgresCheck::new(new.clone()).into(),
+        PostgresCheck::new(old.clone()).into(),
+    ];
+    let fill = async {
+        (
+            deadpool.get().await.unwrap(),
+            new.acquire().await.unwrap(),
+            old.acquire().await.unwrap(),
+        )
+    };
+    let revoke = run(&admin, REVOKE_PRIVILEGE);
+    full_pools_survive_rejected_logins(checks, fill, revoke, NO_PRIVILEGE).await;
 
     postgres::end(server);
 }
