@@ -31,6 +31,10 @@ pub(crate) fn connect_error(error: &ConnectError) -> ServerError {
     let io = error
         .source()
         .and_then(|source| source.downcast_ref::<io::Error>());
+    let cause = error.source().unwrap_or(error);
+    // The client has no kind for the limit of a server or of an account.
+    let is_at_limit = cause.to_string().contains("connections exceeded");
+
     let kind = match error.kind() {
         ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
             ErrorKind::Credentials
@@ -38,9 +42,10 @@ pub(crate) fn connect_error(error: &ConnectError) -> ServerError {
         ConnectErrorKind::TimedOut => ErrorKind::TimedOut(Stage::Connect),
         ConnectErrorKind::Dns => ErrorKind::Unreachable,
         ConnectErrorKind::Tls => ErrorKind::Tls,
+        _ if is_at_limit => ErrorKind::TooManyConnections,
         _ => io.map_or(ErrorKind::Other, ErrorKind::from_io),
     };
-    ServerError::new(kind).quoting(error.source().unwrap_or(error))
+    ServerError::new(kind).quoting(cause)
 }
 
 #[cfg(test)]
@@ -52,6 +57,7 @@ mod tests {
     #[test]
     fn errors_are_quoted() {
         let io = |error: io::Error| connect_error(&error.into());
+        let text = |text| connect_error(&ConnectError::with_source(ConnectErrorKind::Io, text));
         for (error, message) in [
             (
                 io(io::ErrorKind::ConnectionRefused.into()),
@@ -62,11 +68,12 @@ mod tests {
                 "nats has no TLS connection: cannot decrypt peer's message",
             ),
             (
-                connect_error(&ConnectError::with_source(
-                    ConnectErrorKind::Io,
-                    "maximum connections",
-                )),
-                "nats cannot be checked: maximum connections",
+                text("maximum connections exceeded"),
+                "nats has reached its connection limit: maximum connections exceeded",
+            ),
+            (
+                text("expected INFO, got nothing"),
+                "nats cannot be checked: expected INFO, got nothing",
             ),
             (
                 server_error(ClientError::Disconnected),

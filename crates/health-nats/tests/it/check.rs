@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use async_nats::ConnectOptions;
-use health_core::{CheckExt, CheckStatus, Registration};
+use health_core::{CheckExt, CheckState, CheckStatus, Registration};
 use health_nats::{ConnectionSource, NatsCheck};
 use rustix::process::Signal;
 
 use crate::{start, url};
 use health_testkit::assertions::{SECRET, assert_run_unhealthy, detail};
 use health_testkit::harness::{Monitored, result};
+use health_testkit::proxy::Proxy;
 use health_testkit::server::{Server, free_port};
 
 /// A check with a short timeout, whose status follows each run.
@@ -129,7 +130,7 @@ async fn silent_servers_are_skipped() {
 
 #[tokio::test]
 async fn a_server_at_its_limit_keeps_the_connection() {
-    let server = Server::start(|directory, port| {
+    let full = Server::start(|directory, port| {
         let config = directory.join("config");
         let settings = format!("listen: 127.0.0.1:{port}\nmax_connections: 1");
         std::fs::write(&config, settings).unwrap();
@@ -137,11 +138,31 @@ async fn a_server_at_its_limit_keeps_the_connection() {
         command.arg("--config").arg(config);
         command
     });
-    let check = Monitored::start(connect(&server).thresholds(1, 1));
-    check
-        .run_until("an answer", health_core::CheckState::is_healthy)
-        .await;
-    let state = check.run_after_a_minute().await;
-    assert!(state.is_healthy(), "{state:?}");
+    let occupant = ConnectOptions::new()
+        .retry_on_initial_connect()
+        .ping_interval(Duration::from_hours(1));
+    let occupant = occupant.connect(url(&full)).await.unwrap();
+    occupant.flush().await.unwrap();
+
+    // Only new connections reach the full server, so the check cannot regain a closed one.
+    let server = start(&[]);
+    let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
+    let check = NatsCheck::connect(&format!("nats://127.0.0.1:{port}")).unwrap();
+    // A scheduled run would time out when the clock jumps, and lose its connection.
+    let check = Monitored::start(check.interval(Duration::from_hours(1)).thresholds(1, 1));
+    check.run_until("an answer", CheckState::is_healthy).await;
+    proxy.move_to(full.port);
+
+    for minute in 1..=5 {
+        let state = check.run_after_a_minute().await;
+        assert!(state.is_healthy(), "minute {minute}: {state:?}");
+    }
+
+    // Without its old connection, the check fails.
+    drop(server);
+    let is_refused = |state: &CheckState| {
+        state.status() == CheckStatus::Unhealthy && state.message().contains("connection limit")
+    };
+    check.run_until("a refusal", is_refused).await;
     check.stop().await;
 }
