@@ -184,18 +184,12 @@ fn no_health_endpoint_of_a_ready_node_counts_as_its_failure() {
 }
 
 #[test]
-fn an_unready_or_a_dead_node_counts_as_failed_on_a_health_endpoint() {
-    let pair = Pair::start("nginx-probes");
-    let service = Mute::start();
-    pair.directory.remove("db-a");
-    pair.a.wait_for("/ready", 503);
-
-    for (failing, path) in [
-        (host(&pair.a), "/ready"),
-        (host(&pair.a), "/health/ready"),
-        (&service.address, "/health"),
-    ] {
-        let nodes = [failing, host(&pair.b)];
+fn a_failed_readiness_probe_counts_as_a_failure() {
+    let pair = Pair::start("nginx-unready");
+    for path in ["/ready", "/health/ready"] {
+        pair.directory.remove("db-a");
+        pair.a.wait_for("/ready", 503);
+        let nodes = [&pair.a, &pair.b].map(host);
         let (mut nginx, front) = start(&pair.directory, nodes, "max_fails=2 fail_timeout=1h");
         let url = format!("http://{front}{path}");
         nginx.wait("an answer", || get(&url).0 == 200);
@@ -203,6 +197,25 @@ fn an_unready_or_a_dead_node_counts_as_failed_on_a_health_endpoint() {
         for _ in 0..10 {
             assert_eq!(get(&url).0, 200, "{path}");
         }
+
+        // The node recovers, but nginx has dropped it.
+        pair.directory.write("db-a");
+        pair.a.wait_for("/", 200);
+        assert_eq!(answering(&front), only(&["b"]), "{path}");
+    }
+}
+
+#[test]
+fn a_health_endpoint_that_does_not_respond_counts_as_a_failure() {
+    let pair = Pair::start("nginx-mute-health");
+    let service = Mute::start();
+    let nodes = [&service.address, host(&pair.b)];
+    let (mut nginx, front) = start(&pair.directory, nodes, "max_fails=2 fail_timeout=1h");
+    let url = format!("http://{front}/health");
+    nginx.wait("an answer", || get(&url).0 == 200);
+
+    for _ in 0..10 {
+        assert_eq!(get(&url).0, 200);
     }
     assert_eq!(service.take(), 2);
 }
