@@ -75,9 +75,7 @@ impl Monitored {
     /// Runs the check a minute later, when it renews its connection. The runtime must have one
     /// thread.
     pub async fn run_after_a_minute(&self) -> Arc<CheckState> {
-        tokio::time::pause();
-        tokio::time::advance(Duration::from_secs(61)).await;
-        tokio::time::resume();
+        pass(Duration::from_secs(61)).await;
         self.run_now().await
     }
 

@@ -89,7 +89,8 @@ impl TimeProvider for Clock {
 /// The server keeps its sessions, so a client that resumed one would miss the expiry.
 #[tokio::test]
 async fn an_expired_certificate_only_degrades() {
-    // The certificate is valid for 60 days and an hour.
+    // The certificate is valid for 60 days and an hour. The clock jumps by only seconds, so that
+    // the client's session tickets stay valid.
     let not_after = || UnixTime::now().as_secs() + (60 * 24 + 1) * 3600;
     let valid = not_after() - 1;
     let authority = Authority::new();
