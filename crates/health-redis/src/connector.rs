@@ -162,8 +162,8 @@ impl Connector {
         })
     }
 
-    /// Opens a connection for subscriptions. It resumes TLS sessions, so that an expired
-    /// certificate does not at once fail a check that subscribes in each run.
+    /// Opens a connection for subscriptions. A connector from a URL resumes TLS sessions here, so
+    /// that an expired certificate does not at once fail a check that subscribes in each run.
     pub(crate) async fn subscriber(&self) -> Result<PubSub, ServerError> {
         let Some((host, port)) = &self.server() else {
             return self.subscriber_through_client(None).await;

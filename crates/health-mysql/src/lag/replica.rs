@@ -57,6 +57,9 @@ impl MysqlReplica {
     /// Creates a source that queries `replica`. `name` is the follower's name in messages and
     /// metrics. A position is a number of transactions.
     ///
+    /// Prefer a separate connection or pool: a poll that times out behind the service's queries
+    /// counts as an outage of the source.
+    ///
     /// Without its [primary](Self::primary) the replica is compared with what it has received;
     /// MariaDB needs `MASTER_USE_GTID` for that. MySQL needs `gtid_mode=ON` on both servers.
     /// Transactions that only the replica has do not count.
