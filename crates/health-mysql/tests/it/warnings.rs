@@ -1,12 +1,13 @@
 //! Early warnings leave a node ready: rejected logins, and a server that is full.
 
-use std::fs;
+use std::time::Duration;
 
 use health_mysql::lag::MysqlReplica;
 use health_mysql::{ConnectionSource, MysqlCheck};
 use health_testkit::authority::Authority;
 use health_testkit::lag::as_check;
 use health_testkit::mysql::{self, address, mariadb_or_mysql};
+use health_testkit::proxy::Proxy;
 use health_testkit::warnings::{
     a_full_server_only_degrades, rejected_logins_only_degrade, works_while_logins_are_rejected,
 };
@@ -70,31 +71,28 @@ async fn a_blocked_account_only_degrades() {
     mysql::end(server);
 }
 
+/// MySQL refuses to reload an expired certificate. So new logins go to a second server, which has
+/// started with one.
 #[tokio::test]
 async fn an_expired_certificate_only_degrades() {
     let authority = Authority::new();
-    let server = mysql::start_with_tls(authority.issue("localhost", 60), &authority.root);
-    let port = server.port;
-    mysql::create_users(port).await;
-    let root = server.directory().join("ssl-ca");
+    let valid = mysql::start_with_tls(authority.issue("localhost", 60), &authority.root);
+    let expired = mysql::start_with_tls(authority.issue("localhost", -1), &authority.root);
+    mysql::create_users(valid.port).await;
+    let (proxy, port) = Proxy::start(valid.port, Duration::ZERO);
+    let root = valid.directory().join("ssl-ca");
     let url = format!("{}?ssl-ca={}", address("app", port), root.display());
 
-    let expire = async {
-        let expired = authority.issue("localhost", -1);
-        fs::write(server.directory().join("ssl-cert"), expired.certificate).unwrap();
-        fs::write(server.directory().join("ssl-key"), expired.key).unwrap();
-        let reload = mariadb_or_mysql("FLUSH SSL", "ALTER INSTANCE RELOAD TLS");
-        execute(port, reload).await;
-    };
     rejected_logins_only_degrade(
         || MysqlCheck::connect(&url).unwrap().into(),
-        expire,
-        end_connections(port),
+        async { proxy.move_to(expired.port) },
+        end_connections(valid.port),
         "certificate expired",
     )
     .await;
 
-    mysql::end(server);
+    mysql::end(expired);
+    mysql::end(valid);
 }
 
 #[tokio::test]
