@@ -28,6 +28,7 @@ impl Extension for ClusterExtension {
     fn json(&self) -> Option<Value> {
         let mut state = serde_json::to_value(self.0.cluster_state()).ok()?;
         for member in state.get_mut("members")?.as_array_mut()? {
+            member.as_object_mut()?.remove("budgets");
             for field in ["jobs", "config"] {
                 if let Some(by_name) = member.get_mut(field) {
                     *by_name = into_list(by_name.take())?;

@@ -25,11 +25,20 @@ struct Reservation {
     unix_ms: u64,
     /// How many members were running or restarting.
     members: usize,
+    /// The other members that were down or starting. Their return does not replace this one.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    away: BTreeSet<String>,
 }
 
 impl Reservation {
     fn age_ms(&self, unix_ms: u64) -> u64 {
         self.unix_ms.abs_diff(unix_ms)
+    }
+
+    /// Whether a new member has taken the place of this one, given those that are `running`.
+    fn is_replaced(&self, running: &[&str]) -> bool {
+        let counted = running.iter().filter(|name| !self.away.contains(**name));
+        counted.count() >= self.members
     }
 
     /// Whether it is the turn of the other members, which lasts as long as the reservation did.
@@ -66,12 +75,10 @@ impl Restarts {
             return Err("the last restart did not help; other members restart first".to_owned());
         }
 
-        let members = 1 + running.len();
-        let mut running_names: BTreeSet<&str> = running.iter().map(|other| &*other.id).collect();
-        running_names.insert(request.name);
+        let mut names: Vec<&str> = running.iter().map(|other| &*other.id).collect();
+        names.push(request.name);
         self.members.retain(|name, reservation| {
-            let is_replaced =
-                !running_names.contains(name.as_str()) && members >= reservation.members;
+            let is_replaced = !names.contains(&&**name) && reservation.is_replaced(&names);
             reservation.age_ms(unix_ms) < EXPIRY_MS && !is_replaced
         });
         if self.members.contains_key(request.name) {
@@ -81,13 +88,20 @@ impl Restarts {
         let absent = self
             .members
             .keys()
-            .filter(|name| !running_names.contains(name.as_str()));
-        let members = members + absent.count();
-        request.check_limit(self.members.len(), members)?;
+            .filter(|name| !names.contains(&&***name));
+        let members = names.len() + absent.count();
+        let outsiders = running.iter().filter(|other| !request.counts(other));
+        request.check_limit(self.members.len(), members - outsiders.count())?;
+
+        let away = others
+            .iter()
+            .map(|other| &other.member.id)
+            .filter(|name| !names.contains(&&***name) && !self.members.contains_key(*name));
         let reservation = Reservation {
             check: request.check.to_owned(),
             unix_ms,
             members,
+            away: away.cloned().collect(),
         };
         self.members.insert(request.name.to_owned(), reservation);
         Ok(())
@@ -115,7 +129,13 @@ impl RestartRequest<'_> {
                 return Err(format!("the member `{}` restarts first", member.id));
             }
         }
-        self.check_limit(restarting, others.len() + 1)
+        let counted = others.iter().filter(|other| self.counts(other.member));
+        self.check_limit(restarting, counted.count() + 1)
+    }
+
+    /// Whether `other` is one of the members of which a budget allows its share to restart.
+    fn counts(&self, other: &Member) -> bool {
+        self.budget.is_none() || other.has_budget(self.check)
     }
 
     fn check_limit(&self, restarting: usize, members: usize) -> Result<(), String> {
@@ -189,6 +209,25 @@ mod tests {
     }
 
     #[test]
+    fn only_a_new_member_replaces_one_that_restarts() {
+        // `b` reserves a restart while it sees the first members.
+        for (before, after, is_replaced) in [
+            ("a:- c", "a", false),
+            ("a:new c", "a", false),
+            ("a:stop c", "a", false),
+            ("a:- c", "d", true),
+            ("a:- c", "a d", true),
+        ] {
+            let mut restarts = Restarts::default();
+            restarts
+                .reserve(request("b", None), &parse(before), 0)
+                .unwrap();
+            let found = restarts.reserve(request("c", None), &parse(after), 1);
+            assert_eq!(found.is_ok(), is_replaced, "{before}; {after}");
+        }
+    }
+
+    #[test]
     fn without_the_store_the_first_that_fails_restarts() {
         for (others, permitted) in [
             ("", true),
@@ -205,9 +244,11 @@ mod tests {
     }
 
     #[test]
-    fn without_the_store_the_budget_counts_all_members() {
+    fn without_the_store_the_budget_counts_all_members_that_have_it() {
         let veto = request("a", Some(0.5)).decide_without_store(&parse("b:- c:old d"));
         assert!(veto.unwrap_err().starts_with("2 of 4 members"));
+        let veto = request("a", Some(0.5)).decide_without_store(&parse("b:- c:web d:web"));
+        assert!(veto.unwrap_err().starts_with("1 of 2 members"));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use health_core::extension::{CriticalFailure, Guard, Veto};
 
+use super::heartbeats::read_members;
 use crate::availability::restart::{RestartRequest, Restarts};
 use crate::membership::member::{Fitness, Member, is_critical};
 use crate::membership::member_list::Source;
@@ -25,9 +26,12 @@ impl Guard for Shared {
             check: &failure.check,
             budget: check.and_then(|check| check.spec().budget()),
         };
-        let reserved = self.store.update(keys::RESTARTS, |restarts| {
-            reserve_restart(self, restarts, request)
-        });
+        let reserved = async {
+            // A member that has just returned would otherwise pass for this one's replacement.
+            read_members(self).await?;
+            let reserve = |restarts: &mut _| reserve_restart(self, restarts, request);
+            self.store.update(keys::RESTARTS, reserve).await
+        };
         let decision = match reserved.await {
             Ok(decision) => decision,
             Err(error) => decide_without_store(self, request, &error),

@@ -141,19 +141,7 @@ impl Heartbeats {
             return Ok(Some(Source::Summary));
         }
 
-        let heartbeats: Vec<Heartbeat> = shared.store.list(keys::MEMBERS).await?;
-        let has_own_record = heartbeats
-            .iter()
-            .any(|heartbeat| heartbeat.member.incarnation == shared.me.incarnation);
-        if !has_own_record {
-            // The store has lost its records since the write.
-            return Ok(None);
-        }
-
-        let mut state = shared.lock();
-        let now = shared.clock.now();
-        state.member_list.observe_store(heartbeats, now);
-        Ok(Some(Source::Store))
+        read_members(shared).await
     }
 
     /// Whether this member has the summary that a valid lease names.
@@ -222,6 +210,22 @@ impl Heartbeats {
 
         Some((epoch, self.summary.revision))
     }
+}
+
+/// Reads all heartbeats into the list of members. Returns `None` if the store has lost its records.
+pub(super) async fn read_members(shared: &Shared) -> Result<Option<Source>, StoreError> {
+    let heartbeats: Vec<Heartbeat> = shared.store.list(keys::MEMBERS).await?;
+    let has_own_record = heartbeats
+        .iter()
+        .any(|heartbeat| heartbeat.member.incarnation == shared.me.incarnation);
+    if !has_own_record {
+        return Ok(None);
+    }
+
+    let mut state = shared.lock();
+    let now = shared.clock.now();
+    state.member_list.observe_store(heartbeats, now);
+    Ok(Some(Source::Store))
 }
 
 async fn delete_gone(shared: &Shared) -> Result<(), StoreError> {

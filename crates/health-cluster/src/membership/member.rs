@@ -153,6 +153,9 @@ pub struct Member {
     /// The names of the checks that are critical for readiness and whose latest result is
     /// unhealthy, even if they have not reached their threshold.
     pub critical: Vec<String>,
+    /// The names of the checks that have a budget; `None` if the member does not publish them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) budgets: Option<Vec<String>>,
     /// The version of the service that the member runs.
     pub version: String,
     /// The advertised address of the member's peer listener, if it has one.
@@ -191,6 +194,7 @@ impl Member {
         let report = health.report();
         let mut failing = Vec::new();
         let mut critical = Vec::new();
+        let mut budgets = Vec::new();
         for check in report.checks.iter().filter(|check| check.is_enabled()) {
             let is_informational = check.spec().impact() == Impact::Informational;
             // A wait for evidence uses up a readiness budget, but starts no incident or recovery
@@ -202,6 +206,9 @@ impl Member {
             // The others see a shared outage before the thresholds of its members are reached.
             if is_critical(check) && (fails(check) || check.consecutive_failures() > 0) {
                 critical.push(check.name().to_owned());
+            }
+            if check.spec().budget().is_some() {
+                budgets.push(check.name().to_owned());
             }
         }
 
@@ -217,6 +224,7 @@ impl Member {
             },
             failing,
             critical,
+            budgets: Some(budgets),
             version: report.version.to_string(),
             lag: state.lag.map(|lag| lag.as_secs_f64()),
             phase: state.shutdown_phase,
@@ -236,6 +244,7 @@ impl Member {
             maintenance: None,
             failing: Vec::new(),
             critical: Vec::new(),
+            budgets: None,
             version: String::new(),
             address: None,
             lag: None,
@@ -272,6 +281,12 @@ impl Member {
             .iter()
             .chain(&self.failing)
             .any(|check| check == name)
+    }
+
+    /// Whether the member counts for the budget of the check called `name`.
+    pub(crate) fn has_budget(&self, name: &str) -> bool {
+        let budgets = self.budgets.as_ref();
+        budgets.is_none_or(|budgets| budgets.iter().any(|check| check == name))
     }
 
     pub(crate) fn fitness(&self) -> Fitness {

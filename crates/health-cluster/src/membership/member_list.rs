@@ -623,14 +623,19 @@ impl MemberList {
         epochs.max().unwrap_or_default()
     }
 
-    /// Whether a member with a fresh heartbeat in the store is fitter to lead.
+    /// The other members that run, and have a fresh heartbeat in the store.
+    pub(crate) fn electable(&self, now: Duration) -> impl Iterator<Item = &Member> {
+        self.others
+            .values()
+            .filter(move |entry| entry.is_within(entry.stored_at, FRESH_INTERVALS, now))
+            .map(|entry| &entry.heartbeat.member)
+            .filter(|member| member.is_running())
+    }
+
+    /// Whether an [electable](Self::electable) member is fitter to lead.
     pub(crate) fn has_fitter(&self, rank: Rank, now: Duration) -> bool {
-        self.others.values().any(|entry| {
-            let member = &entry.heartbeat.member;
-            Rank::new(member.fitness(), member.jobs.len()) > rank
-                && member.is_running()
-                && entry.is_within(entry.stored_at, FRESH_INTERVALS, now)
-        })
+        self.electable(now)
+            .any(|member| Rank::new(member.fitness(), member.jobs.len()) > rank)
     }
 
     /// The other ready members that could succeed `leader`, in an order on which all members agree.
@@ -807,6 +812,7 @@ pub(crate) mod tests {
                     .filter(|check| has(check))
                     .map(str::to_owned)
                     .collect(),
+                budgets: has("web").then(Vec::new),
                 ..Member::missing(name.to_owned())
             };
             Observed {

@@ -37,9 +37,8 @@ pub struct Spec {
 /// A limit on how many members of a cluster may be unready because they fail the same check.
 ///
 /// Pass it to [`CheckExt::readiness_budget`](crate::CheckExt::readiness_budget) for a dependency
-/// that all replicas share, so that its outage does not take all of them out of service. Register
-/// the check and its budget on every member, because a budget also counts the members without that
-/// check.
+/// that all replicas share, so that its outage does not take all of them out of service. Only the
+/// members that have the check and a budget for it count.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Budget {
     share: f64,
