@@ -571,3 +571,34 @@ async fn a_new_leader_logs_only_a_result_that_is_up_to_date() {
         assert!(log.text().contains(expected), "{}", log.text());
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_round_that_waits_until_it_is_stopped_delays_no_handover_and_is_repeated() {
+    let store = FaultyStore::default();
+    let finished = Arc::new(Mutex::new(Vec::new()));
+    let mut members = Vec::new();
+    for name in ["a", "b"] {
+        let health = node(name);
+        let cluster = Cluster::join(&health, store.clone()).await.unwrap();
+        let finished = finished.clone();
+        let job = Job::every("backfill", PERIOD, move |round| {
+            let finished = finished.clone();
+            async move {
+                round.until_stopped(sleep(MINUTE * 3)).await?;
+                finished.lock().unwrap().push(name);
+                Ok(())
+            }
+        });
+        cluster.spawn_job(job.timeout(TIMEOUT)).unwrap();
+        members.push((health, cluster));
+        sleep(SECOND * 5).await;
+    }
+
+    members[0].0.begin_maintenance("");
+    sleep(SECOND * 5).await;
+    assert!(members[1].1.is_leader());
+
+    sleep(MINUTE * 4).await;
+    assert_eq!(*finished.lock().unwrap(), ["b"]);
+    assert_healthy(&members[1].0);
+}
