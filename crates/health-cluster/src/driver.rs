@@ -7,6 +7,7 @@ mod check;
 pub(crate) mod guard;
 pub(crate) mod heartbeats;
 pub(crate) mod incidents;
+mod mover;
 
 use std::sync::Arc;
 
@@ -47,6 +48,7 @@ impl Driver {
                 follow_node(shared, &budgets, self.events),
                 exchange_with_store(shared, &budgets, self.heartbeats),
                 exchange_with_peers(shared, &budgets, self.transport),
+                mover::run(shared),
                 join_all(self.tasks),
             )
         };

@@ -1,10 +1,12 @@
 //! This member as a candidate: tells the election how fit the member is, and tells the member who
 //! leads.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 #[cfg(feature = "admin")]
 use health_core::integration::Summary;
+use health_core::integration::lock;
 use health_core::model::{KeptReady, ReadinessOverride};
 use health_core::{Probe, Reporter};
 
@@ -13,12 +15,15 @@ use super::check::ClusterCheck;
 use crate::clock::millis;
 use crate::leader::election::{Candidacy, LeaseRecord};
 use crate::leader::leadership::StopCause;
-use crate::membership::member::{Fitness, Rank};
+use crate::membership::member::{Fitness, MemberId, Rank};
+use crate::membership::member_list::{MemberList, Source};
 use crate::shared::Shared;
 use crate::store::StoreError;
 
 /// How many candidates watch for a handover.
 const SUCCESSORS: usize = 3;
+/// The last heartbeat of a leader that has crashed may look fresh for this many intervals.
+const STALE_INTERVALS: u32 = 3;
 
 pub(super) struct Candidate<'a> {
     shared: &'a Shared,
@@ -27,6 +32,8 @@ pub(super) struct Candidate<'a> {
     /// Since when another member has been fitter to lead.
     outranked_since: Option<Duration>,
     audited_epoch: Option<u64>,
+    /// The latest other leader, and when it was last seen to lead.
+    predecessor: Option<(MemberId, Duration)>,
 }
 
 impl<'a> Candidate<'a> {
@@ -37,6 +44,7 @@ impl<'a> Candidate<'a> {
             fitness: Fitness::Ready,
             outranked_since: None,
             audited_epoch: None,
+            predecessor: None,
         }
     }
 
@@ -51,6 +59,23 @@ impl<'a> Candidate<'a> {
         let rank = Rank::new(fitness, self.shared.context.jobs().len());
         self.shared.lock().member_list.has_fitter(rank, now)
     }
+
+    /// The names of the members that are known to run, including this one.
+    fn running(&self, members: &MemberList, now: Duration) -> BTreeSet<String> {
+        let doubt = members.longest_interval() * STALE_INTERVALS;
+        let predecessor = self.predecessor.as_ref();
+        let doubtful = predecessor.filter(|(_, led_at)| now < *led_at + doubt);
+
+        let mut names = BTreeSet::from([self.shared.me.name.clone()]);
+        for other in members.observed(Source::Store, now) {
+            let member = other.member;
+            let is_doubtful = doubtful.is_some_and(|(id, _)| id.incarnation == member.incarnation);
+            if other.is_fresh && member.is_running() && !is_doubtful {
+                names.insert(member.id.clone());
+            }
+        }
+        names
+    }
 }
 
 impl Callbacks for Candidate<'_> {
@@ -58,6 +83,10 @@ impl Callbacks for Candidate<'_> {
         let shared = self.shared;
         let now = self.shared.clock.now();
         self.compare(now);
+        let has_failed = shared.context.has_failed();
+        let moves = lock(&shared.context.moves).clone();
+        let alternatives = alternatives(shared);
+
         let state = shared.lock();
         let summary = state
             .summary
@@ -74,6 +103,10 @@ impl Callbacks for Candidate<'_> {
             epoch: state.member_list.epoch(),
             unix_ms: shared.clock.unix_ms(),
             summary: summary.map(|(_, revision)| revision),
+            has_failed,
+            running: self.running(&state.member_list, now),
+            alternatives,
+            moves,
         }
     }
 
@@ -119,6 +152,12 @@ impl Callbacks for Candidate<'_> {
         let shared = self.shared;
         let mut state = shared.lock();
         if let Some((lease_record, _)) = leader {
+            if let Some(id) = lease_record.leader.as_ref().filter(|id| **id != shared.me) {
+                self.predecessor = Some((id.clone(), now));
+            }
+            let awaits_members = &shared.context.awaits_members;
+            awaits_members.send_replace(lease_record.crashes.jobs_wait());
+
             state.stability.observe_epoch(lease_record.epoch, now);
             let is_known = state.leader.as_ref().is_some_and(|(before, _)| {
                 (before.epoch, before.summary) == (lease_record.epoch, lease_record.summary)
@@ -158,6 +197,19 @@ impl Callbacks for Candidate<'_> {
     fn on_failure(&mut self, error: &StoreError) {
         self.check.observe_failure(error);
     }
+}
+
+/// The names of the other members that are ready, fit to lead, and have all jobs of this one.
+pub(super) fn alternatives(shared: &Shared) -> BTreeSet<String> {
+    let fitness = fitness(shared).max(Fitness::KeptReady);
+    let jobs: Vec<_> = shared.context.jobs().keys().cloned().collect();
+    let state = shared.lock();
+    let others = state.member_list.electable(shared.clock.now());
+    others
+        .filter(|other| other.fitness() >= fitness)
+        .filter(|other| jobs.iter().all(|job| other.jobs.contains_key(job)))
+        .map(|other| other.id.clone())
+        .collect()
 }
 
 /// The fitness of this member. A failure counts only after the budget has decided on it, so that

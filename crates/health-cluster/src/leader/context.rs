@@ -7,11 +7,13 @@ use std::time::Duration;
 use health_core::CheckState;
 use health_core::integration::{Redaction, WeakHealth, extension_state, lock};
 use health_core::model::Lifecycle;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 use super::job_status::{JobStates, OwnJob};
 use super::leadership::{Leadership, Stop, StopCause, TermState};
+use super::moves::Moves;
+use super::round_gate::RoundGate;
 use super::turns::Turns;
 use crate::clock::Clock;
 use crate::membership::member::MemberId;
@@ -34,6 +36,11 @@ pub(crate) struct Context {
     pub(crate) wake_heartbeats: Notify,
     pub(crate) jobs: Mutex<BTreeMap<String, OwnJob>>,
     pub(crate) turns: Turns,
+    pub(crate) rounds: RoundGate,
+    /// The moves that this member writes into its lease, and the epoch of that term.
+    pub(crate) moves: Mutex<Option<(u64, Moves)>>,
+    /// Whether endless and frequent jobs wait for crashed members to return.
+    pub(crate) awaits_members: watch::Sender<bool>,
 }
 
 impl Context {
@@ -68,6 +75,11 @@ impl Context {
         if is_stopping && !self.leadership.is_retiring() {
             self.leadership.request(Stop::Retire, self.stop_cause());
         }
+    }
+
+    /// Whether this member is shutting down because of a failure.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.leadership.is_retiring() && self.stop_cause() == StopCause::Failure
     }
 
     fn stop_cause(&self) -> StopCause {

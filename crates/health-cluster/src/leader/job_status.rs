@@ -7,6 +7,7 @@ use std::time::Duration;
 use health_core::integration::AttemptCounts;
 use serde::{Deserialize, Serialize};
 
+use super::moves::Condition;
 use super::schedule::Unfinished;
 use crate::clock::rfc3339;
 
@@ -93,6 +94,9 @@ pub(crate) struct OwnJob {
     /// It is kept apart from the problem in `state`, so that neither erases the other.
     pub(crate) worker_problem: Option<String>,
     pub(crate) unfinished: Option<Unfinished>,
+    /// Whether the job has failed in this term, so that another member might do better. An attempt
+    /// that is only slow does not count, because a handover would cancel it.
+    pub(crate) fails_here: bool,
     /// The rounds of a periodic job on this member, by result.
     pub(crate) round_counts: BTreeMap<&'static str, u64>,
     /// The attempts of an endless job's worker on this member, in all calls.
@@ -126,6 +130,14 @@ impl OwnJob {
     pub(crate) fn fault(&self) -> Option<String> {
         self.problem()
             .or_else(|| self.state.rounds.as_ref()?.failure.clone())
+    }
+
+    pub(crate) fn condition(&self) -> Condition {
+        match self.fault() {
+            None => Condition::Working,
+            Some(_) if self.fails_here => Condition::Failing,
+            Some(_) => Condition::Doubtful,
+        }
     }
 
     /// The state to publish. The leader's clock alone decides whether a round is overdue, so all

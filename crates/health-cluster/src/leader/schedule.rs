@@ -54,6 +54,9 @@ pub(crate) struct RoundRecord {
     unfinished_since_ms: Option<u64>,
     /// When the last successful attempt ended.
     pub(crate) succeeded_ms: Option<u64>,
+    /// When the next round of a job with fixed times is due.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) due_ms: Option<u64>,
 }
 
 /// A round that has had an attempt, but no success.
@@ -146,6 +149,22 @@ impl RoundRecord {
             return Duration::ZERO;
         }
         since.saturating_add(pause).saturating_sub(now)
+    }
+
+    /// The time until the next attempt. `pause` is the rest of the [pause](Self::pause).
+    ///
+    /// A fixed time replaces the pause after a success, and ends the backoff after a failure. It
+    /// does not end the pause after a loss, which protects the members.
+    pub(crate) fn next_attempt_in(&self, pause: Duration, now_ms: u64) -> Duration {
+        let Some(due_ms) = self.due_ms else {
+            return pause;
+        };
+        let until_due = Duration::from_millis(due_ms.saturating_sub(now_ms));
+        match self.ending {
+            None | Some(Ending::Succeeded) => until_due,
+            Some(Ending::Failed) => until_due.min(pause),
+            Some(Ending::Lost | Ending::HandedOver) => pause,
+        }
     }
 
     /// Whether an attempt has started and not ended.
@@ -286,6 +305,26 @@ mod tests {
             assert_eq!(actual.as_secs(), due_in, "{attempts} at {now}");
         }
         assert!(play("ok").due_in(Duration::MAX, NEW_LEADER, u64::MAX) > MINUTE);
+    }
+
+    #[test]
+    fn a_fixed_time_replaces_the_period_and_limits_the_backoff() {
+        // In seconds: the rest of the pause, the time until the fixed time, and the result.
+        for (attempts, pause, until_due, expected) in [
+            ("", 0, Some(500), 500),
+            ("ok", 100, Some(500), 500),
+            ("ok", 900, Some(500), 500),
+            ("ok", 900, None, 900),
+            ("error", 100, Some(500), 100),
+            ("error", 900, Some(500), 500),
+            ("lost lost lost", 900, Some(500), 900),
+            ("handover", 0, Some(500), 0),
+        ] {
+            let mut record = play(attempts);
+            record.due_ms = until_due.map(|seconds| seconds * 1000);
+            let found = record.next_attempt_in(Duration::from_secs(pause), 0);
+            assert_eq!(found.as_secs(), expected, "{attempts} {pause}");
+        }
     }
 
     #[test]

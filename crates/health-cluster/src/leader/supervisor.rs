@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::Probe;
+use health_core::integration::emit;
 use tokio::time::sleep;
 
 use super::context::Context;
@@ -14,7 +15,7 @@ use super::job_status::JobState;
 use super::leadership::{Halt, TermState};
 use super::periodic;
 use super::runner::Runner;
-use super::schedule::Ending;
+use super::schedule::{Ending, MIN_STORED_PERIOD};
 
 const STARTUP_POLL: Duration = Duration::from_millis(50);
 /// An endless job has recovered when it has run this much longer than its timeout, and nothing
@@ -43,6 +44,7 @@ pub(crate) async fn run(context: Arc<Context>, job: Job) {
         runner.publisher.update(|job| {
             job.state = JobState::default();
             job.worker_problem = None;
+            job.fails_here = false;
         });
     }
 }
@@ -55,10 +57,39 @@ fn is_starting(context: &Context) -> bool {
 /// Runs the job in one term.
 async fn lead(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, Halt> {
     runner.wait_for_blocked_thread(epoch).await?;
-    match runner.job.period {
+    // The record of any other job counts its crashes.
+    let period = runner.job.period;
+    if period.is_none_or(|period| period < MIN_STORED_PERIOD) {
+        wait_for_crashed_members(runner, epoch).await?;
+    }
+
+    match period {
         Some(period) => periodic::run(runner, period, epoch).await,
         None => run_endless(runner, epoch).await,
     }
+}
+
+/// Waits while leaders keep crashing, and too few of them have returned.
+async fn wait_for_crashed_members(runner: &mut Runner<'_>, epoch: u64) -> Result<(), Halt> {
+    let context = runner.context;
+    let publisher = runner.publisher;
+    let mut awaits_members = context.awaits_members.subscribe();
+    if !*awaits_members.borrow() {
+        return Ok(());
+    }
+
+    emit::warn!(
+        job = publisher.name,
+        "waiting for a crashed member to return, because the job may be crashing each leader"
+    );
+    let problem =
+        "is waiting for a crashed member to return, because it may be crashing each leader";
+    publisher.update(|job| job.state.problem = Some(problem.to_owned()));
+
+    let returned = async { awaits_members.wait_for(|awaits| !awaits).await.is_ok() };
+    context.leadership.during(epoch, returned).await?;
+    publisher.clear_problem();
+    Ok(())
 }
 
 async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, Halt> {

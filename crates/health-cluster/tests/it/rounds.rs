@@ -141,6 +141,8 @@ async fn a_failed_round_is_repeated_with_backoff_and_is_reported_until_it_succee
         let fleet = Fleet::new(plan);
         let (a_node, a) = fleet.join("a", PERIOD).await;
         let (b, _) = fleet.join("b", PERIOD).await;
+        // Keeps the job from moving.
+        b.begin_maintenance("");
         let web = node("web");
         Cluster::join(&web, fleet.store.clone()).await.unwrap();
 
@@ -149,6 +151,7 @@ async fn a_failed_round_is_repeated_with_backoff_and_is_reported_until_it_succee
 
         sleep(SECOND * 50).await;
         crash(&a_node).await;
+        b.end_maintenance();
         *fleet.plan.lock().unwrap() = Plan::Succeed;
         for _ in 0..20 {
             assert_degraded(&b, &message);
@@ -278,7 +281,8 @@ async fn a_round_succeeds_within_one_pause_after_an_outage_that_all_members_shar
         db.set_healthy();
     }
     fleet.at_minute(13).await;
-    assert_eq!(fleet.starts(), "a@0 a@4 a@10");
+    // The job moves to either of the others, once they are ready.
+    assert_eq!(fleet.starts().replace('c', "b"), "a@0 a@4 b@8");
     for (health, _) in &members {
         assert_healthy(health);
     }

@@ -36,6 +36,11 @@ impl AttemptCounts {
         series.collect()
     }
 
+    /// Returns how many attempts have failed, of all actions.
+    pub fn failed(&self) -> u64 {
+        lock(&self.0).values().map(|counts| counts.failed).sum()
+    }
+
     pub(super) fn record(&self, action: &'static str, result: AttemptResult) {
         let mut actions = lock(&self.0);
         let counts = actions.entry(action).or_default();
