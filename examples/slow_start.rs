@@ -12,6 +12,7 @@ use std::{env, io};
 
 use axum::{Router, routing::get};
 use health_core::Health;
+use health_core::integration::duration;
 use health_http::{HealthService, axum::RouterExt};
 use health_shutdown::Shutdown;
 use tokio::net::TcpListener;
@@ -19,8 +20,7 @@ use tokio::net::TcpListener;
 #[tokio::main]
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt().with_writer(io::stderr).init();
-    let time = humantime::parse_duration(env::args().nth(1).as_deref().unwrap_or("20s"))
-        .map_err(|error| format!("expected a duration, such as 20s: {error}"))?;
+    let time = duration::parse_flag(env::args().nth(1).as_deref().unwrap_or("20s"))?;
     let fails = env::args().nth(2).is_some_and(|word| word == "fail");
 
     let health = Health::new();

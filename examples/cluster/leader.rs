@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use health_cluster::{Cluster, Job};
 use health_core::Health;
+use health_core::integration::duration;
 use health_shutdown::Shutdown;
 use health_sqlite::SqliteStore;
 
@@ -18,8 +19,8 @@ use health_sqlite::SqliteStore;
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
     let period = std::env::args().nth(1).unwrap_or("1s".into());
-    let period = humantime::parse_duration(&period)
-        .map_err(|_| format!("expected a period such as 30s or 1h, found `{period}`"))?;
+    let period = duration::parse_flag(&period)
+        .map_err(|error| format!("invalid period `{period}`: {error}"))?;
     // The default is the host name, which these replicas share.
     let id = format!("replica-{}", std::process::id());
     let health = Health::builder().node_id(id).build();

@@ -9,6 +9,8 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
+pub use health_core::integration::duration::parse_flag as duration;
+
 /// The exit code for wrong usage, the same as that of `clap`.
 pub const USAGE: u8 = 2;
 
@@ -30,14 +32,6 @@ pub fn print(text: String) {
             stdout.write_all(text.as_bytes())?;
             stdout.flush()
         });
-}
-
-/// Parses the duration of a flag: `200ms`, `1m 30s`, or plain seconds such as `0.5`.
-pub fn duration(text: &str) -> Result<Duration, Box<dyn Error + Send + Sync>> {
-    match text.parse() {
-        Ok(seconds) => Ok(Duration::try_from_secs_f64(seconds)?),
-        Err(_) => Ok(humantime::parse_duration(text)?),
-    }
 }
 
 /// Parses a duration that must not be 0, such as an interval.

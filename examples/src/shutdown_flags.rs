@@ -25,7 +25,7 @@ pub struct ShutdownFlags {
     #[arg(long, value_name = "TIME", default_value = "25s", value_parser = positive_duration)]
     pub deadline: Duration,
     /// What happens if a critical check keeps failing
-    #[arg(long, visible_alias = "mode", value_enum, default_value_t = CriticalMode::Off)]
+    #[arg(long, value_enum, default_value_t = CriticalMode::Off)]
     pub critical_mode: CriticalMode,
     /// How many runs in a row must fail
     #[arg(long, value_name = "N", default_value = "1", value_parser = value_parser!(u64).range(1..))]
