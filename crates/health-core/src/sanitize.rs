@@ -135,8 +135,9 @@ pub(crate) fn sanitize_line<'a>(
     }
 }
 
-/// Control characters, line separators, and the marks that reorder text.
-fn breaks_line(c: char) -> bool {
+/// Whether `c` could break or garble a line in a log or a terminal: control characters, line
+/// separators, and the marks that reorder text.
+pub fn breaks_line(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{2028}' | '\u{2029}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}')
 }

@@ -1,7 +1,10 @@
 //! Decides from its attempts whether a worker is working, failing or hung. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::{self, Write as _};
 use std::time::Duration;
+
+use crate::sanitize::breaks_line;
 
 /// The shortest and the longest time between two observations of a worker.
 const MIN_TICK: Duration = Duration::from_millis(10);
@@ -9,6 +12,17 @@ const MAX_TICK: Duration = Duration::from_secs(1);
 /// A worker's attempts may be silent for this many timeouts. Only a restart repairs a deadlock or a
 /// silent connection.
 const TIMEOUTS_UNTIL_HUNG: u32 = 10;
+
+/// What an attempt does, in the user's words, such as `send a mail`. It is displayed on one line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Action(pub(super) &'static str);
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut chars = self.0.chars();
+        chars.try_for_each(|c| f.write_char(if breaks_line(c) { ' ' } else { c }))
+    }
+}
 
 /// The state of a worker, as its supervisor reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +40,7 @@ pub enum WorkerState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hang {
     /// The action of the newest running attempt.
-    pub action: &'static str,
+    pub action: Action,
     /// The silence that the worker has exceeded.
     pub limit: Duration,
 }
@@ -50,13 +64,13 @@ pub(super) struct Attempts {
     /// How many times an attempt has begun or ended.
     changes: u64,
     /// The actions of the running attempts, the newest last.
-    running: BTreeMap<AttemptId, &'static str>,
+    running: BTreeMap<AttemptId, Action>,
     /// The actions whose latest result is a failure.
-    failing: BTreeSet<&'static str>,
+    failing: BTreeSet<Action>,
 }
 
 impl Attempts {
-    pub(super) fn begin(&mut self, action: &'static str) -> AttemptId {
+    pub(super) fn begin(&mut self, action: Action) -> AttemptId {
         self.changes += 1;
         let id = AttemptId(self.changes);
         self.running.insert(id, action);
@@ -69,14 +83,14 @@ impl Attempts {
             return;
         };
         match result {
-            AttemptResult::Succeeded => _ = self.failing.remove(action),
+            AttemptResult::Succeeded => _ = self.failing.remove(&action),
             AttemptResult::Failed => _ = self.failing.insert(action),
             AttemptResult::Cancelled => {}
         }
     }
 
     /// The action of the newest running attempt. Of nested attempts, that is the innermost.
-    pub(super) fn newest_action(&self) -> Option<&'static str> {
+    pub(super) fn newest_action(&self) -> Option<Action> {
         self.running.values().next_back().copied()
     }
 }
@@ -175,7 +189,7 @@ mod tests {
                 "ok" => attempts.end(running.pop().unwrap(), AttemptResult::Succeeded),
                 "error" => attempts.end(running.pop().unwrap(), AttemptResult::Failed),
                 "cancel" => attempts.end(running.pop().unwrap(), AttemptResult::Cancelled),
-                _ if event.starts_with('+') => running.push(attempts.begin(&event[1..])),
+                _ if event.starts_with('+') => running.push(attempts.begin(Action(&event[1..]))),
                 ticks => {
                     for _ in 0..=ticks.parse::<u32>().unwrap() {
                         state = Some(detector.observe(&attempts, beats));
