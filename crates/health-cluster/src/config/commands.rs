@@ -5,8 +5,8 @@ use std::sync::Arc;
 use futures_util::TryFutureExt;
 use health_core::extension::{Command, CommandError, Field, Metric, Role, Row};
 use health_core::integration::Summary;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -45,6 +45,24 @@ struct NameAndVersion {
     version: u64,
 }
 
+/// The result of `config-get`. It is a struct, because `json!` would parse the document.
+#[derive(Serialize)]
+struct ActiveVersion {
+    name: String,
+    version: u64,
+    document: Option<Box<RawValue>>,
+}
+
+/// A row of `config-history`, which keeps the text of its document in the same way.
+#[derive(Serialize)]
+struct HistoryRow {
+    version: u64,
+    time: String,
+    by: String,
+    note: String,
+    document: Option<Box<RawValue>>,
+}
+
 pub(crate) fn all(shared: &Arc<Shared>) -> Vec<Command> {
     vec![
         command(shared, "config-get", Role::Viewer, get),
@@ -66,14 +84,14 @@ fn summarize_rollback(NameAndVersion { name, version }: NameAndVersion) -> Summa
     )
 }
 
-fn command<A: DeserializeOwned + 'static, F>(
+fn command<A: DeserializeOwned + 'static, R: Serialize, F>(
     shared: &Arc<Shared>,
     name: &'static str,
     role: Role,
     run: fn(Arc<Shared>, String, A) -> F,
 ) -> Command
 where
-    F: Future<Output = Result<Value, String>> + Send + 'static,
+    F: Future<Output = Result<R, String>> + Send + 'static,
 {
     let shared = Arc::clone(shared);
     Command::new(name, role, move |operator, arguments| {
@@ -126,25 +144,36 @@ pub(crate) fn metric(shared: &Shared) -> Metric {
     .series(["document"], rollbacks)
 }
 
-async fn get(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<Value, String> {
+async fn get(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<ActiveVersion, String> {
     let (_, Document { active, .. }) = open(&shared, &name).await?;
-    Ok(json!({"name": name, "version": active.version, "document": active.content}))
+    Ok(ActiveVersion {
+        name,
+        version: active.version,
+        document: active.content,
+    })
 }
 
-async fn history(shared: Arc<Shared>, _: String, Name { name }: Name) -> Result<Value, String> {
+async fn history(
+    shared: Arc<Shared>,
+    _: String,
+    Name { name }: Name,
+) -> Result<Vec<HistoryRow>, String> {
     let (records, document) = open(&shared, &name).await?;
     let latest = document.active.version;
     let mut rows = Vec::new();
     for version in latest.saturating_sub(HISTORY - 1).max(1)..=latest {
         let found = records.find_version(&document, version).await;
         if let Some(found) = found.map_err(store_unavailable)? {
-            rows.push(json!({
-                "version": version, "time": rfc3339(found.at_ms), "by": found.by, "note": found.note,
-                "document": found.content,
-            }));
+            rows.push(HistoryRow {
+                version,
+                time: rfc3339(found.at_ms),
+                by: found.by,
+                note: found.note,
+                document: found.content,
+            });
         }
     }
-    Ok(rows.into())
+    Ok(rows)
 }
 
 /// The verdict on a watched version, for which `health config set --watch` polls.

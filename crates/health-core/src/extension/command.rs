@@ -32,19 +32,39 @@ wire_names!(Role { Viewer => "viewer", Operator => "operator", Admin => "admin" 
 ///
 /// **Experimental**, like `health-http`'s `admin` feature: it may change in any minor release.
 #[derive(Clone, PartialEq, Eq, Error)]
-#[error("{0}")]
-pub struct CommandError(String);
+#[error("{reason}")]
+pub struct CommandError {
+    reason: String,
+    is_bad_request: bool,
+}
 
 crate::error::debug_as_sentence!(CommandError);
 
 impl CommandError {
     /// Creates an error with this reason.
     pub fn new(reason: impl fmt::Display) -> Self {
-        Self(reason.to_string())
+        Self {
+            reason: reason.to_string(),
+            is_bad_request: false,
+        }
+    }
+
+    fn invalid_arguments(error: &serde_json::Error) -> Self {
+        Self {
+            reason: format!("invalid arguments: {error}"),
+            is_bad_request: true,
+        }
+    }
+
+    /// Whether the handler was not called, because its arguments are invalid.
+    #[doc(hidden)]
+    pub fn is_bad_request(&self) -> bool {
+        self.is_bad_request
     }
 }
 
-type Execution = Pin<Box<dyn Future<Output = Result<Value, CommandError>> + Send>>;
+/// Returns the result as JSON text.
+type Execution = Pin<Box<dyn Future<Output = Result<String, CommandError>> + Send>>;
 type Summarize = dyn Fn(&Value) -> Option<Summary> + Send + Sync;
 
 /// A command that `health-http`'s admin service offers. The service authenticates the operator,
@@ -91,9 +111,9 @@ impl Command {
         let handler = Arc::new(move |operator, arguments| -> Execution {
             let execution = serde_json::from_value(arguments)
                 .map(|arguments| handler(operator, arguments))
-                .map_err(|error| CommandError(format!("invalid arguments: {error}")));
+                .map_err(|error| CommandError::invalid_arguments(&error));
             Box::pin(
-                async move { serde_json::to_value(execution?.await?).map_err(CommandError::new) },
+                async move { serde_json::to_string(&execution?.await?).map_err(CommandError::new) },
             )
         });
         Self {
@@ -155,9 +175,21 @@ impl Command {
     ///
     /// The arguments are invalid, or the handler fails or panics.
     pub async fn run(&self, operator: &str, arguments: Value) -> Result<Value, CommandError> {
+        let json = self.run_to_json(operator, arguments).await?;
+        serde_json::from_str(&json).map_err(CommandError::new)
+    }
+
+    /// Like [`run`](Self::run), but returns the JSON text of the result. A `Value` would round the
+    /// numbers of a document, and sort its keys.
+    #[doc(hidden)]
+    pub async fn run_to_json(
+        &self,
+        operator: &str,
+        arguments: Value,
+    ) -> Result<String, CommandError> {
         catch_panic(|| (self.handler)(operator.to_owned(), arguments))
             .await
-            .map_err(|panic| CommandError(format!("the command panicked: {panic}")))?
+            .map_err(|panic| CommandError::new(format!("the command panicked: {panic}")))?
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use health_core::Health;
 use health_core::extension::{Command, CommandError, Role};
+use health_core::integration::json::Timestamp;
 use health_core::integration::{
     MaintenanceRequest, Summary, audit_log, extension_command, extension_state, lock,
 };
@@ -14,7 +15,7 @@ use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use ring::digest::{SHA256, digest};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -64,7 +65,7 @@ impl AdminService {
             return response::unauthorized();
         };
         match self.execute(operator, request).await {
-            Ok(result) => response::json(result.to_string()),
+            Ok(result) => response::json(result),
             Err((code, reason)) => response::error(code, &self.health.redact(&reason)),
         }
     }
@@ -73,7 +74,7 @@ impl AdminService {
         &self,
         operator: Operator,
         request: Request<Incoming>,
-    ) -> Result<Value, Rejection> {
+    ) -> Result<String, Rejection> {
         let command = self
             .route(&request)
             .map_err(|reason| (StatusCode::NOT_FOUND, reason))?;
@@ -84,7 +85,7 @@ impl AdminService {
         let result = if command.role() == Role::Viewer {
             with_timeout(async {
                 let _permit = self.reading.acquire().await;
-                command.run(&operator.name, arguments).await
+                command.run_to_json(&operator.name, arguments).await
             })
             .await
         } else {
@@ -105,7 +106,14 @@ impl AdminService {
             task.await
                 .unwrap_or_else(|error| Err(CommandError::new(error)))
         };
-        result.map_err(|error| (StatusCode::CONFLICT, error.to_string()))
+        result.map_err(|error| {
+            let code = if error.is_bad_request() {
+                StatusCode::BAD_REQUEST
+            } else {
+                StatusCode::CONFLICT
+            };
+            (code, error.to_string())
+        })
     }
 
     fn route(&self, request: &Request<Incoming>) -> Result<Command, String> {
@@ -176,7 +184,7 @@ async fn run_audited(
     who: &str,
     command: &Command,
     arguments: Value,
-) -> Result<Value, CommandError> {
+) -> Result<String, CommandError> {
     let log = audit_log(health);
     let what = health.redact(&describe(command.name(), &arguments));
     let summary = command
@@ -187,11 +195,11 @@ async fn run_audited(
     let recorded = with_timeout(log.flush()).await;
     let result = match &recorded {
         Err(error) if !command.is_urgent(&arguments) => Err(error.clone()),
-        _ => with_timeout(command.run(who, arguments)).await,
+        _ => with_timeout(command.run_to_json(who, arguments)).await,
     };
 
     let outcome = match &result {
-        Ok(result) => describe("done", result),
+        Ok(result) => describe("done", &result.parse().unwrap_or_default()),
         Err(error) => format!("failed: {error}"),
     };
     // The error may quote a document or a panic.
@@ -256,7 +264,14 @@ fn set_local_maintenance(
             "cannot check for other ready members; enable the feature `admin` of health-cluster, or use --force",
         ));
     }
-    request.apply(health)
+
+    let mut result = request.apply(health)?;
+    let duration = request.for_ms.filter(|_| request.on);
+    let until = duration.and_then(|ms| clock::wall().checked_add(Duration::from_millis(ms)));
+    if let Some(result) = result.as_object_mut() {
+        result.insert("until".to_owned(), json!(until.map(Timestamp)));
+    }
+    Ok(result)
 }
 
 #[cfg(test)]
