@@ -7,14 +7,16 @@ use std::time::Duration;
 
 use futures_util::TryFutureExt;
 use health_core::extension::{Command, CommandError, Extension, Role, Section};
+use health_core::integration::json::Timestamp;
 use health_core::integration::{AuditLog, MaintenanceRequest, Summary};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::desired::DesiredState;
+use super::desired::{DesiredState, Maintenance};
 use super::{audit, reconciler, section, store};
+use crate::clock::system_time;
 use crate::leader::election::LeaseRecord;
 use crate::membership::member::{Heartbeat, Member};
 use crate::shared::Shared;
@@ -105,15 +107,15 @@ async fn maintenance(shared: Arc<Shared>, request: MaintenanceRequest) -> Result
     });
 
     if request.force && name == shared.me.name {
-        let version = reconciler::force(&shared, reason, request.for_ms);
+        let setting = reconciler::force(&shared, reason, request.for_ms);
         if shared.lock().store_failure.is_none() {
             let publish = async {
                 reconciler::synchronize(&shared, &[]).await.ok()?;
-                wait_for_heartbeat(&shared, name, version).await
+                wait_for_heartbeat(&shared, name, setting.version).await
             };
             let _ = timeout(shared.timings.interval * 2, publish).await;
         }
-        return describe(&shared.member(), request.on);
+        return describe(&shared.member(), &setting);
     }
 
     let desired = change(&shared, |desired, members| {
@@ -131,11 +133,11 @@ async fn maintenance(shared: Arc<Shared>, request: MaintenanceRequest) -> Result
         *setting = setting.next(reason.clone(), request.for_ms, shared.clock.unix_ms());
         Ok(())
     });
-    let version = desired.await?.maintenance_of(name).version;
+    let setting = desired.await?.maintenance_of(name);
 
-    match wait_for_heartbeat(&shared, name, version).await {
-        Some(heartbeat) if heartbeat.notices.maintenance == version => {
-            describe(&heartbeat.member, request.on)
+    match wait_for_heartbeat(&shared, name, setting.version).await {
+        Some(heartbeat) if heartbeat.notices.maintenance == setting.version => {
+            describe(&heartbeat.member, &setting)
         }
         Some(_) => Err(format!(
             "the maintenance of `{name}` has expired, or a later command has changed it"
@@ -147,7 +149,9 @@ async fn maintenance(shared: Arc<Shared>, request: MaintenanceRequest) -> Result
 }
 
 /// The result of a command that has turned the maintenance of `member` on or off.
-fn describe(member: &Member, on: bool) -> Result<Value, String> {
+fn describe(member: &Member, setting: &Maintenance) -> Result<Value, String> {
+    let on = setting.is_on();
+    let until = setting.until_unix_ms.filter(|_| on).map(system_time);
     match &member.maintenance {
         Some(reason) if !on => Err(format!(
             "a maintenance file or the application keeps the node in maintenance: {reason}"
@@ -156,7 +160,10 @@ fn describe(member: &Member, on: bool) -> Result<Value, String> {
             "the maintenance has already expired by the clock of `{}`",
             member.id
         )),
-        reason => Ok(json!({ "member": member.id, "ready": member.ready, "maintenance": reason })),
+        reason => Ok(json!({
+            "member": member.id, "ready": member.ready, "maintenance": reason,
+            "until": until.map(Timestamp),
+        })),
     }
 }
 

@@ -158,16 +158,15 @@ pub(super) fn apply(shared: &Shared, desired: &DesiredState, announced: u64) {
     }
 }
 
-/// Changes the maintenance of this member without the store, and returns the version of the
-/// setting.
-pub(super) fn force(shared: &Shared, reason: Option<String>, for_ms: Option<u64>) -> u64 {
+/// Changes the maintenance of this member without the store, and returns the setting.
+pub(super) fn force(shared: &Shared, reason: Option<String>, for_ms: Option<u64>) -> Maintenance {
     let mut applied = shared.admin.applied();
     let setting = applied
         .maintenance
         .next(reason, for_ms, shared.clock.unix_ms());
     applied.is_stored = false;
     set_maintenance(shared, &mut applied, setting);
-    applied.maintenance.version
+    applied.maintenance.clone()
 }
 
 fn set_maintenance(shared: &Shared, applied: &mut Applied, setting: Maintenance) {
