@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use health_core::integration::Summary;
+use health_core::integration::heads::Heads;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -27,7 +28,6 @@ pub(super) struct Action {
     pub(super) who: String,
     pub(super) what: String,
     pub(super) result: String,
-    #[serde(default)]
     pub(super) summary: Summary,
 }
 
@@ -152,7 +152,7 @@ pub(super) fn append(
 pub(super) fn verify<'a>(
     segments: &'a Segments,
     keys: &[AuditKey],
-    heads: Option<&str>,
+    heads: Option<&Heads>,
 ) -> Result<Vec<&'a Entry>, String> {
     let entries: Vec<_> = retained(segments).collect();
     let damage = verify_chain(segments, keys)
@@ -223,25 +223,20 @@ fn describe_unverifiable(entries: &[&Entry], keys: &[AuditKey]) -> Option<String
 
 /// Checks that `entries` contain all `heads`, except those that have expired. The latest head alone
 /// proves nothing, because members continue a log whose end was cut off, and log the new heads too.
-fn verify_heads(entries: &[&Entry], heads: &str) -> Result<(), String> {
+fn verify_heads(entries: &[&Entry], Heads(heads): &Heads) -> Result<(), String> {
     let first = entries.first().map_or(1, |first| first.number);
     let next = entries.last().map_or(1, |last| last.number + 1);
     let mut result = Err("no head names a retained entry; supply the latest heads".to_owned());
 
-    for head in heads.split_whitespace() {
-        let number = head
-            .split_once(':')
-            .and_then(|(number, _)| number.parse().ok());
-        let number: u64 =
-            number.ok_or("expected a head of the form NUMBER:MAC, as the members log it")?;
-        match entries.iter().find(|entry| entry.number == number) {
-            Some(entry) if entry.head() == head => result = Ok(()),
+    for (number, mac) in heads {
+        match entries.iter().find(|entry| entry.number == *number) {
+            Some(entry) if entry.mac == *mac => result = Ok(()),
             Some(_) => {
                 return Err(format!(
                     "entry {number} differs from its head: the end was cut off, and the log has continued"
                 ));
             }
-            None if number < first => {}
+            None if *number < first => {}
             None => return Err(format!("entry {next} was removed: the end was cut off")),
         }
     }
@@ -254,15 +249,17 @@ mod tests {
 
     #[test]
     fn a_golden_segment_is_readable() {
-        let mut segment = serde_json::json!([{
+        let segment = json!([{
             "number": 1, "id": "01-1", "unix_ms": 9, "member": "a", "who": "ann", "what": "step-down",
             "result": "done", "key_id": "ab", "previous": "cd", "mac": "ef",
+            "summary": {"action": "step-down", "subject": "the leader", "outcome": "done"},
         }]);
-        crate::tests::golden::assert_readable::<Vec<Entry>>(&segment, &["/0"]);
-
-        segment[0]["summary"] =
-            json!({"action": "step-down", "subject": "the leader", "outcome": "done"});
         crate::tests::golden::assert_readable::<Vec<Entry>>(&segment, &["/0", "/0/summary"]);
+    }
+
+    /// Parses `text`, in which `#` stands for a MAC that no entry has.
+    fn heads(text: &str) -> Heads {
+        text.replace('#', &"0".repeat(64)).parse().unwrap()
     }
 
     fn log(length: usize) -> Segments {
@@ -284,7 +281,7 @@ mod tests {
         let keys = [AuditKey::new(b"key")];
         let entries = verify(&intact, &keys, None).unwrap();
         assert_eq!((entries[0].number, entries.len()), (101, 1010));
-        let head = entries[1009].head();
+        let head = heads(&entries[1009].head());
         assert!(verify(&intact, &keys, Some(&head)).is_ok());
 
         let cases: [(Edit, &str); 12] = [
@@ -380,7 +377,7 @@ mod tests {
         let unverifiable = "3 of 5 entries, from 1 to 3, cannot be verified";
         let error = verify(&log, &keys[1..], None).unwrap_err();
         assert!(error.starts_with(unverifiable), "{error}");
-        let error = verify(&log, &keys[1..], Some("6:00")).unwrap_err();
+        let error = verify(&log, &keys[1..], Some(&heads("6:#"))).unwrap_err();
         assert!(error.starts_with("entry 6 was removed"), "{error}");
 
         log.get_mut(&0).unwrap()[4].action.who.push('x');
@@ -393,21 +390,19 @@ mod tests {
     fn every_retained_head_must_match() {
         let log = log(1110);
         let keys = [AuditKey::new(b"key")];
-        let error = verify(&Segments::new(), &keys, Some("1:00")).unwrap_err();
+        let error = verify(&Segments::new(), &keys, Some(&heads("1:#"))).unwrap_err();
         assert!(error.starts_with("entry 1 was removed"), "{error}");
 
         let latest = log[&22][9].head();
-        for (heads, expected) in [
-            (format!("100:00\n{latest}"), None),
-            (format!("101:00\n{latest}"), Some("entry 101 differs")),
-            (format!("{latest} 1111:00"), Some("entry 1111 was removed")),
-            (format!("{latest} x"), Some("expected a head")),
-            ("100:00".to_owned(), Some("no head")),
-            (String::new(), Some("no head")),
+        for (text, expected) in [
+            (format!("100:#\n{latest}"), None),
+            (format!("101:#\n{latest}"), Some("entry 101 differs")),
+            (format!("{latest} 1111:#"), Some("entry 1111 was removed")),
+            ("100:#".to_owned(), Some("no head")),
         ] {
-            match (verify(&log, &keys, Some(&heads)), expected) {
+            match (verify(&log, &keys, Some(&heads(&text))), expected) {
                 (Err(error), Some(part)) => assert!(error.starts_with(part), "{error}"),
-                (result, _) => assert_eq!(result.err().as_deref(), expected, "{heads}"),
+                (result, _) => assert_eq!(result.err().as_deref(), expected, "{text}"),
             }
         }
     }

@@ -311,3 +311,39 @@ async fn the_page_shows_the_actions_of_other_members() {
     let rows = crate::table(&nodes[1], "Recent actions");
     assert_eq!([&rows[0].name, &rows[1].name], ["flush", "leader-change"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_record_above_the_limit_is_neither_read_nor_written() {
+    const LIMIT: usize = 8 << 20;
+    // Unknown fields are written back, so a command makes this record larger.
+    let padded = |fields: &str, bytes: usize| {
+        let padding = "x".repeat(bytes - fields.len() - r#"{"later":""}"#.len());
+        format!(r#"{{{fields}"later":"{padding}"}}"#).into_bytes()
+    };
+
+    for (bytes, expected) in [
+        (LIMIT - 1000, Ok(())),
+        (LIMIT, Err("cannot write the record `desired`")),
+        (LIMIT + 1, Err("the record `desired` is unreadable")),
+    ] {
+        let store = MemoryStore::new();
+        let (node, _cluster) = crate::join("a", &store).await;
+        let record = padded("", bytes);
+        store.put(keys::DESIRED, None, &record).await.unwrap();
+        let heartbeat = padded(r#""member":{"id":"b","incarnation":"1"},"#, bytes);
+        store.put("member/b/1", None, &heartbeat).await.unwrap();
+        sleep(LEASE / 2).await;
+
+        let members = run(&node, "members", json!({})).await.unwrap();
+        assert_eq!(members[1].is_object(), bytes <= LIMIT, "{members}");
+        match (
+            run(&node, "maintenance", json!({"on": false})).await,
+            expected,
+        ) {
+            (Err(error), Err(part)) => {
+                assert!(error.contains(part) && error.contains("8 MiB"), "{error}");
+            }
+            (result, _) => assert_eq!(result.is_ok(), expected.is_ok(), "{result:?}"),
+        }
+    }
+}
