@@ -4,15 +4,21 @@
 //! timeout.
 
 use std::error::Error;
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Instant;
 
+use health_core::integration::spawn_thread;
 use http_body_util::BodyExt as _;
 use reqwest::header::TRANSFER_ENCODING;
 use reqwest::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{Body, ClientBuilder, Method, Request, Response, StatusCode, Url, Version};
+use tokio::runtime::{self, Handle};
+use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 use tokio::time::timeout_at;
 
 use super::redirect;
@@ -34,14 +40,18 @@ pub struct Client {
     /// Follows only redirects of read-only requests to the same host, as the kubelet does.
     pub same_host_only: bool,
     resolver: Resolver,
+    /// Held by the [`ConnectionThread`], so that a server that floods each one occupies only one.
+    turn: Arc<Mutex<()>>,
 }
 
-/// A clone has its own resolver, so a lookup that hangs does not delay other clones.
+/// A clone has its own resolver and thread, so a lookup that hangs or a flood does not delay other
+/// clones.
 impl Clone for Client {
     fn clone(&self) -> Self {
         Self {
             tls: self.tls.clone(),
             resolver: Resolver::default(),
+            turn: Arc::default(),
             ..*self
         }
     }
@@ -58,7 +68,8 @@ pub struct BufferedResponse {
     pub body: Vec<u8>,
     /// The trailers, if the body was read to its end.
     pub trailers: HeaderMap,
-    pub(super) is_truncated: bool,
+    /// Whether the body is longer than the limit.
+    pub is_truncated: bool,
     /// The origin of the URL after redirects.
     pub(super) url: String,
     pub(super) remote: Option<SocketAddr>,
@@ -81,11 +92,16 @@ impl Client {
         max_body_bytes: usize,
         deadline: Instant,
     ) -> io::Result<BufferedResponse> {
+        let start =
+            async { ConnectionThread::start(Arc::clone(&self.turn).lock_owned().await).await };
+        let thread = wait_for_response(deadline, start).await?;
+
         let mut redirects = 0;
         loop {
             let builder = self.builder(&mut request, deadline).await?;
             let client = configure(builder).build().map_err(without_url)?;
-            let response = send(&client, &request, deadline).await?;
+            let response = thread.run(send_copy(&client, &request));
+            let response = wait_for_response(deadline, response).await??;
             let target = if self.max_redirects > 0 {
                 redirect::target(request.url(), response.status(), response.headers())
                     .transpose()?
@@ -179,6 +195,46 @@ impl Client {
     }
 }
 
+/// A dedicated thread that drives the connections of one request. Dropping it closes them.
+///
+/// hyper skips interim (1xx) responses for seconds without yielding, and reqwest cannot limit them.
+/// On the caller's runtime, a flood of them would delay the timeout and the service's tasks.
+struct ConnectionThread {
+    runtime: Handle,
+    _stop: oneshot::Sender<()>,
+}
+
+impl ConnectionThread {
+    /// Starts a thread that holds `turn` until it exits. If the system refuses the thread or its
+    /// runtime, the caller's runtime drives the connections, because the server may be healthy.
+    async fn start(turn: OwnedMutexGuard<()>) -> Self {
+        let (stop, stopped) = oneshot::channel();
+        let (sender, started) = oneshot::channel();
+        let _ = spawn_thread("health-http", move || {
+            let _turn = turn;
+            let mut builder = runtime::Builder::new_current_thread();
+            if let Ok(runtime) = builder.enable_all().build() {
+                let _ = sender.send(runtime.handle().clone());
+                let _ = runtime.block_on(stopped);
+            }
+        });
+        Self {
+            runtime: started.await.unwrap_or_else(|_| Handle::current()),
+            _stop: stop,
+        }
+    }
+
+    /// Awaits `work`. The sockets that it opens and the tasks that it spawns belong to the thread.
+    async fn run<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        poll_fn(|cx| {
+            let _entered = self.runtime.enter();
+            work.as_mut().poll(cx)
+        })
+        .await
+    }
+}
+
 /// HTTP/2 sends the host as a part of the URL. The addresses of the original URL still apply.
 fn move_host_to_url(request: &mut Request) -> io::Result<()> {
     let Some(host) = request.headers_mut().remove(HOST) else {
@@ -193,12 +249,22 @@ fn move_host_to_url(request: &mut Request) -> io::Result<()> {
     }
 }
 
-/// Sends a copy of `request`, and waits for the head of the response.
+/// Sends a copy of `request` with the service's client, and waits for the head of the response. The
+/// client pools its connections, so they stay on the service's runtime.
 pub(super) async fn send(
     client: &reqwest::Client,
     request: &Request,
     deadline: Instant,
 ) -> io::Result<Response> {
+    wait_for_response(deadline, send_copy(client, request)).await?
+}
+
+async fn wait_for_response<T>(deadline: Instant, work: impl Future<Output = T>) -> io::Result<T> {
+    let result = timeout_at(deadline.into(), work).await;
+    result.map_err(|_| timed_out("no response in time"))
+}
+
+async fn send_copy(client: &reqwest::Client, request: &Request) -> io::Result<Response> {
     let body = request.body().and_then(Body::as_bytes).unwrap_or_default();
     let mut headers = request.headers().clone();
     // hyper omits the length of an empty body, to which some servers respond with 411 (RFC 9110,
@@ -217,10 +283,7 @@ pub(super) async fn send(
         .headers(headers)
         .body(body.to_vec())
         .send();
-    let response = timeout_at(deadline.into(), response).await;
-    response
-        .map_err(|_| timed_out("no response in time"))?
-        .map_err(without_url)
+    response.await.map_err(without_url)
 }
 
 /// Reads at most `max_bytes` of the body. Returns immediately if the limit is 0.
