@@ -1,9 +1,11 @@
 //! Sends an operator's command to the admin service of a node.
 
+mod result;
 mod table;
 
 use std::time::Duration;
 
+use health_core::integration::heads::Heads;
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
 use reqwest::{Method, Request, StatusCode};
 use serde_json::{Map, Value, json};
@@ -12,7 +14,9 @@ use tokio::time::sleep;
 use crate::clock;
 use crate::http_client::{BoxError, Client, ClientOptions, read};
 use crate::output::print_error;
+use crate::report::{self, whole_body};
 use crate::target::{ProbeTarget, Transport};
+use result::CommandResult;
 
 /// Longer than the service lets a command run.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -29,6 +33,15 @@ pub(crate) struct AdminOptions {
 impl AdminOptions {
     pub(crate) fn set(&mut self, name: &str, value: impl Into<Value>) {
         self.arguments.insert(name.to_owned(), value.into());
+    }
+
+    /// Adds `heads` to those of the earlier options.
+    pub(crate) fn add_heads(&mut self, heads: &str) -> Result<(), String> {
+        heads.parse::<Heads>()?;
+        let earlier = self.arguments.get("head").and_then(Value::as_str);
+        let all = earlier.map_or_else(|| heads.to_owned(), |earlier| format!("{earlier} {heads}"));
+        self.set("head", all);
+        Ok(())
     }
 
     fn allow_only(&self, names: &[&str]) -> Result<(), String> {
@@ -117,18 +130,20 @@ impl AdminRequest {
     /// have run.
     pub(crate) async fn send(self) -> Result<String, String> {
         let arguments = &self.options.arguments;
-        let mut result = self.call(&self.name, arguments.clone().into()).await?;
+        let json = self.call(&self.name, arguments.clone().into()).await?;
+        let mut result = CommandResult::parse(&json)
+            .ok_or("the response (200 OK) is not that of an admin service")?;
         if let Some(watch_ms) = arguments.get("watch_ms").and_then(Value::as_u64)
-            && let Some(result) = result.as_object_mut()
-            && let Some(version) = result.get("version")
+            && let CommandResult::Row(row) = &mut result
+            && let Some(version) = report::field(row, "version")
         {
             self.wait_for_verdict(version, Duration::from_millis(watch_ms))
                 .await?;
-            result.insert("verdict".to_owned(), "passed".into());
+            row.extend(report::object(r#"{"verdict": "passed"}"#).unwrap_or_default());
         }
 
         Ok(if self.options.json {
-            format!("{result:#}\n")
+            result.to_json() + "\n"
         } else {
             table::render(&result)
         })
@@ -136,7 +151,7 @@ impl AdminRequest {
 
     /// Polls until `version` has passed its watch. Retries after an error, because the version may
     /// crash the member.
-    async fn wait_for_verdict(&self, version: &Value, watch: Duration) -> Result<(), String> {
+    async fn wait_for_verdict(&self, version: u64, watch: Duration) -> Result<(), String> {
         let arguments = json!({"name": self.options.arguments.get("name"), "version": version});
         let deadline = clock::now() + watch + TIMEOUT;
         print_error(&format!(
@@ -145,7 +160,8 @@ impl AdminRequest {
 
         loop {
             let response = self.call("config-verdict", arguments.clone()).await;
-            let result = response.as_ref().unwrap_or(&Value::Null);
+            let json = response.as_deref().unwrap_or_default();
+            let result: Value = json.parse().unwrap_or_default();
             match result.get("verdict").and_then(Value::as_str) {
                 Some("passed") => return Ok(()),
                 Some("failed") => {
@@ -166,7 +182,8 @@ impl AdminRequest {
         }
     }
 
-    async fn call(&self, name: &str, arguments: Value) -> Result<Value, String> {
+    /// Returns the JSON text of the result.
+    async fn call(&self, name: &str, arguments: Value) -> Result<String, String> {
         let mut request = Request::new(Method::POST, self.target.url.clone());
         request.url_mut().set_path(&format!("/commands/{name}"));
         let json = HeaderValue::from_static("application/json");
@@ -175,16 +192,18 @@ impl AdminRequest {
 
         let response = self.client.send(request, &self.target.transport).await;
         let response = response.map_err(|error| error.to_string())?;
-        let body = serde_json::from_slice::<Value>(&response.body);
-        match (response.status, body) {
-            (StatusCode::OK, Ok(result)) => Ok(result),
-            (StatusCode::UNAUTHORIZED, _) => Err("the token is missing or wrong".to_owned()),
-            (status, body) => Err(match body.unwrap_or_default().get("error") {
-                Some(Value::String(reason)) if status != StatusCode::METHOD_NOT_ALLOWED => {
-                    reason.clone()
-                }
-                _ => format!("the response ({status}) is not that of an admin service"),
-            }),
+        let body = whole_body(&response)?;
+        match response.status {
+            StatusCode::OK => Ok(body),
+            StatusCode::UNAUTHORIZED => Err("the token is missing or wrong".to_owned()),
+            status => Err(
+                match body.parse::<Value>().unwrap_or_default().get("error") {
+                    Some(Value::String(reason)) if status != StatusCode::METHOD_NOT_ALLOWED => {
+                        reason.clone()
+                    }
+                    _ => format!("the response ({status}) is not that of an admin service"),
+                },
+            ),
         }
     }
 }

@@ -3,10 +3,11 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use health_core::integration::duration::parse_flag;
 use lexopt::prelude::*;
 
 use crate::admin::{AdminOptions, AdminRequest};
-use crate::http_client::{BoxError, ClientOptions};
+use crate::http_client::ClientOptions;
 use crate::probe::ProbeOptions;
 use crate::target::ProbeTarget;
 use crate::watch::WatchedNode;
@@ -39,7 +40,8 @@ code 0 if done, 1 if refused or failed.
   --watch TIME            roll back if, within this time, a check fails on more
                           than the share --threshold of the members; waits for
                           the verdict, and exits with 1 after a rollback
-  --head LIST             the heads in the members' logs; detects a cut-off end
+  --head LIST             the heads in the members' logs, separated by commas or
+                          white space; may be repeated; detects a cut-off end
 
 TARGET is one of
   http://HOST:PORT/PATH   or https://; without a path and a query, /health
@@ -54,6 +56,8 @@ OPTIONS
   --insecure              accept any certificate; this is the default for
                           localhost and IP addresses, unless --token-file,
                           --header or --ca-file is given
+
+TIME is a number of seconds, or has units, such as 500ms, 30m or '1h 30m'.
 
 Exit code 2: the command line is wrong, or a file cannot be read.
 ";
@@ -98,7 +102,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             Long("threshold") => {
                 admin.set("threshold", parser.value()?.parse::<serde_json::Number>()?);
             }
-            Long("head") => admin.set("head", parser.value()?.string()?),
+            Long("head") => admin.add_heads(&parser.value()?.string()?)?,
             Value(value) if command.is_none() => command = Some(value.string()?),
             Value(value) => operands.push(value.string()?),
             _ => return Err(argument.unexpected()),
@@ -155,13 +159,5 @@ fn milliseconds(parser: &mut lexopt::Parser) -> Result<u64, lexopt::Error> {
 }
 
 fn duration(parser: &mut lexopt::Parser) -> Result<Duration, lexopt::Error> {
-    parser.value()?.parse_with(parse_duration)
-}
-
-/// Parses a duration such as `5s`. A plain number means seconds.
-fn parse_duration(text: &str) -> Result<Duration, BoxError> {
-    match text.parse() {
-        Ok(seconds) => Ok(Duration::try_from_secs_f64(seconds)?),
-        Err(_) => Ok(humantime::parse_duration(text)?),
-    }
+    parser.value()?.parse_with(parse_flag)
 }

@@ -6,6 +6,7 @@ use tokio::time::sleep;
 
 use crate::http_client::Client;
 use crate::probe_result::ProbeResult;
+use crate::report::Body;
 use crate::target::{ProbeTarget, Transport};
 use crate::{clock, grpc};
 
@@ -35,7 +36,7 @@ async fn attempt(client: &Client, target: &ProbeTarget) -> ProbeResult {
         grpc::check(client, &target.url).await
     } else {
         let response = client.get(&target.url, &target.transport).await;
-        response.map(|response| ProbeResult::from_http(response.status, &response.body))
+        response.map(|response| ProbeResult::from_http(response.status, &Body::of(&response)))
     };
     result.unwrap_or_else(|error| ProbeResult::failing(error.to_string()))
 }

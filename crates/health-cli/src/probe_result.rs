@@ -1,8 +1,9 @@
 //! Decides whether a response passes, and gives the reason in one line.
 
+use health_core::integration::breaks_line;
 use reqwest::StatusCode;
 
-use crate::report::RemoteReport;
+use crate::report::{Body, RemoteReport};
 
 /// Longer texts are truncated.
 const MAX_REASON_CHARS: usize = 1000;
@@ -30,7 +31,7 @@ impl ProbeResult {
     }
 
     /// Statuses from 200 to 399 pass, as in Kubernetes.
-    pub(crate) fn from_http(status: StatusCode, body: &[u8]) -> Self {
+    pub(crate) fn from_http(status: StatusCode, body: &Body) -> Self {
         let passing = (200..400).contains(&status.as_u16());
         match describe(body) {
             Some(text) => Self::new(passing, &format!("{status}: {text}")),
@@ -40,20 +41,28 @@ impl ProbeResult {
 }
 
 /// Summarizes a body by its failing checks, or else by its message or its text.
-fn describe(body: &[u8]) -> Option<String> {
-    let Some(report) = RemoteReport::parse(body) else {
-        let text = String::from_utf8_lossy(body);
-        // The Kubernetes text format marks failing checks with `[-]`.
-        let failing: Vec<&str> = text
-            .lines()
-            .filter(|line| line.starts_with("[-]"))
-            .collect();
-        if !failing.is_empty() {
-            return Some(failing.join(", "));
-        }
-        let is_page = text.trim_start().starts_with('<');
-        return (!is_page && !text.trim().is_empty()).then(|| text.into_owned());
-    };
+fn describe(body: &Body) -> Option<String> {
+    match body {
+        Body::Report(report) => Some(describe_report(report)),
+        Body::Text(text) => describe_text(text),
+        Body::Unreadable(reason) => Some(reason.clone()),
+    }
+}
+
+fn describe_text(text: &str) -> Option<String> {
+    // The Kubernetes text format marks failing checks with `[-]`.
+    let failing: Vec<&str> = text
+        .lines()
+        .filter(|line| line.starts_with("[-]"))
+        .collect();
+    if !failing.is_empty() {
+        return Some(failing.join(", "));
+    }
+    let is_page = text.trim_start().starts_with('<');
+    (!is_page && !text.trim().is_empty()).then(|| text.to_owned())
+}
+
+fn describe_report(report: &RemoteReport) -> String {
     let failing = report.checks.iter().filter(|check| !check.is_healthy());
     let failing: Vec<String> = failing
         .map(|check| match &check.message {
@@ -62,40 +71,38 @@ fn describe(body: &[u8]) -> Option<String> {
         })
         .collect();
     if failing.is_empty() {
-        return Some(report.message.unwrap_or(report.status));
+        return report.message.as_ref().unwrap_or(&report.status).clone();
     }
     let checks = format!("{}: {}", report.status, failing.join(", "));
-    Some(match report.maintenance {
+    match &report.maintenance {
         Some(maintenance) => format!("{maintenance}; {checks}"),
         None => checks,
-    })
-}
-
-/// Removes line breaks and unprintable characters from `text`, and truncates it to `max_chars`.
-pub(crate) fn one_line(text: &str, max_chars: usize) -> String {
-    let words = text.split_whitespace();
-    let words = words.map(|word| {
-        word.chars()
-            .filter(|c| is_printable(*c))
-            .collect::<String>()
-    });
-    let line = words.collect::<Vec<_>>().join(" ");
-    match line.char_indices().nth(max_chars) {
-        Some((end, _)) => format!("{}…", line.get(..end).unwrap_or_default()),
-        None => line,
     }
 }
 
-fn is_printable(c: char) -> bool {
-    matches!(c, '"' | '\'' | '\\') || c.escape_debug().len() == 1
+/// Removes line breaks and control characters from `text`, and truncates it to `max_chars`.
+pub(crate) fn one_line(text: &str, max_chars: usize) -> String {
+    let words = text.split_whitespace();
+    let words = words.flat_map(|word| " ".chars().chain(word.chars()));
+    let mut chars = words.skip(1).filter(|c| !breaks_line(*c));
+
+    let mut line: String = chars.by_ref().take(max_chars).collect();
+    if chars.next().is_some() {
+        line.push('…');
+    }
+    line
 }
 
 #[cfg(test)]
 mod tests {
+    use health_checks::http::client::BufferedResponse;
+
     use super::*;
 
     fn reason(body: &str) -> String {
-        let result = ProbeResult::from_http(StatusCode::SERVICE_UNAVAILABLE, body.as_bytes());
+        let mut response = BufferedResponse::default();
+        response.body = body.into();
+        let result = ProbeResult::from_http(StatusCode::SERVICE_UNAVAILABLE, &Body::of(&response));
         assert!(!result.passing);
         let reason = result.reason.strip_prefix("503 Service Unavailable");
         reason.unwrap().to_owned()
@@ -112,7 +119,7 @@ mod tests {
         ] {
             let status = StatusCode::from_u16(code).unwrap();
             assert_eq!(
-                ProbeResult::from_http(status, b"").passing,
+                ProbeResult::from_http(status, &Body::Text(String::new())).passing,
                 passing,
                 "{code}"
             );

@@ -9,7 +9,6 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt as _};
 use health_checks::http::client::BufferedResponse;
 use reqwest::Url;
-use serde_json::Value;
 use terminal_size::{Height, Width, terminal_size_of};
 #[cfg(unix)]
 use tokio::signal::unix::{SignalKind, signal};
@@ -20,7 +19,7 @@ use tokio::time::sleep;
 use crate::http_client::Client;
 use crate::output::print;
 use crate::probe_result::ProbeResult;
-use crate::report::RemoteReport;
+use crate::report::{self, Body, is_out_of_service, whole_body};
 use crate::target::{ProbeTarget, Transport};
 use crate::{clock, grpc};
 use table::{Table, WatchRow};
@@ -126,33 +125,41 @@ async fn fetch_rows(node: &WatchedNode) -> io::Result<Vec<WatchRow>> {
     let ProbeTarget { url, transport } = &node.target;
     if *transport == Transport::Grpc {
         let result = grpc::check(client, url).await?;
-        return Ok(vec![plain_row(&node.label, &result)]);
+        return Ok(vec![node_row(&node.label, &result, None)]);
     }
 
     let mut rows = rows(&node.label, &client.get(url, transport).await?);
     if rows.first().is_some_and(|row| row.status == "stopping") {
         // The row is left out if the node serves no report of its shutdown.
         if let Ok(report) = client.get(&shutdown_url(url), transport).await {
-            rows.extend(phase(&node.label, &report.body));
+            rows.extend(phase(&node.label, &report));
         }
     }
     Ok(rows)
 }
 
-/// The row of a node that sends no report.
-fn plain_row(node: &str, result: &ProbeResult) -> WatchRow {
-    let status = if result.passing { "ok" } else { "fail" };
-    WatchRow::for_node(node, status, &result.reason)
+/// The row of the node itself, with the worse of the status code's `result` and the `body`.
+fn node_row(node: &str, result: &ProbeResult, body: Option<&Body>) -> WatchRow {
+    let (status, message) = match body {
+        Some(Body::Report(report)) if result.passing || is_out_of_service(&report.status) => (
+            &*report.status,
+            report.message.as_deref().unwrap_or_default(),
+        ),
+        _ if !result.passing => ("fail", &*result.reason),
+        Some(Body::Unreadable(_)) => ("unknown", &*result.reason),
+        _ => ("ok", &*result.reason),
+    };
+    WatchRow::for_node(node, status, message)
 }
 
 fn rows(node: &str, response: &BufferedResponse) -> Vec<WatchRow> {
-    let Some(report) = RemoteReport::parse(&response.body) else {
-        let result = ProbeResult::from_http(response.status, &response.body);
-        return vec![plain_row(node, &result)];
+    let body = Body::of(response);
+    let result = ProbeResult::from_http(response.status, &body);
+    let own = node_row(node, &result, Some(&body));
+    let Body::Report(report) = body else {
+        return vec![own];
     };
 
-    let message = report.message.as_deref().unwrap_or_default();
-    let own = WatchRow::for_node(node, &report.status, message);
     let checks = report
         .checks
         .iter()
@@ -171,11 +178,13 @@ fn shutdown_url(url: &Url) -> Url {
 }
 
 /// Reads the phase and the reason from `health-shutdown`'s report.
-fn phase(node: &str, report: &[u8]) -> Option<WatchRow> {
-    let report: Value = serde_json::from_slice(report).ok()?;
-    let phase = report.get("phase")?.as_str()?.replace('_', " ");
-    let kind = report.pointer("/reason/kind")?.as_str()?;
-    let detail = report.pointer("/reason/detail")?.as_str()?;
+fn phase(node: &str, response: &BufferedResponse) -> Option<WatchRow> {
+    let json = whole_body(response).ok()?;
+    let shutdown = report::object(&json)?;
+    let phase = report::field::<String>(&shutdown, "phase")?.replace('_', " ");
+    let reason = report::child(&shutdown, "reason")?;
+    let kind: String = report::field(&reason, "kind")?;
+    let detail: String = report::field(&reason, "detail")?;
     let reason = format!("{kind}: {detail}");
     Some(WatchRow::for_phase(node, &phase, &reason))
 }

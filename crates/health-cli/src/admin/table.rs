@@ -1,13 +1,17 @@
 //! Renders a JSON object, or an array of objects, as a table.
 
+use std::fmt::Write as _;
 use std::slice;
 use std::time::Duration;
 
+use health_core::integration::breaks_line;
 use humantime::format_duration;
 use serde_json::Value;
 
+use super::result::CommandResult;
 use crate::columns::align;
 use crate::probe_result::one_line;
+use crate::report::Object;
 
 /// These columns come first. The others follow alphabetically, and a document is last.
 const ORDER: [&str; 10] = [
@@ -16,12 +20,14 @@ const ORDER: [&str; 10] = [
 /// A column with a longer cell moves to the end, so that the others stay readable.
 const MAX_WIDTH: usize = 72;
 
-pub(super) fn render(result: &Value) -> String {
-    let rows = result
-        .as_array()
-        .map_or(slice::from_ref(result), Vec::as_slice);
-    let Some(Value::Object(first)) = rows.first() else {
-        return cell(result) + "\n";
+pub(super) fn render(result: &CommandResult<'_>) -> String {
+    let rows = match result {
+        CommandResult::Row(row) => slice::from_ref(row),
+        CommandResult::Rows(rows) => rows,
+        CommandResult::Other(value) => return format_field("", value.get()) + "\n",
+    };
+    let Some(first) = rows.first() else {
+        return "-\n".to_owned();
     };
     let mut columns: Vec<_> = first.keys().collect();
     columns.sort_by_key(|name| {
@@ -42,14 +48,39 @@ pub(super) fn render(result: &Value) -> String {
 }
 
 /// The text of `row` in the column called `name`.
-fn column(row: &Value, name: &str) -> String {
-    let Some(value) = row.get(name) else {
-        return String::new();
-    };
-    match (name, value.as_u64()) {
-        ("seen", Some(seconds)) => format!("{} ago", format_duration(Duration::from_secs(seconds))),
-        _ => cell(value),
+fn column(row: &Object<'_>, name: &str) -> String {
+    let field = row.get(name).map(|json| format_field(name, json.get()));
+    field.unwrap_or_default()
+}
+
+fn format_field(name: &str, json: &str) -> String {
+    match (name, json.parse::<Value>()) {
+        (_, Ok(Value::Null)) => "-".to_owned(),
+        ("document", _) | (_, Err(_)) => json_line(json),
+        ("seen", Ok(value)) => value.as_u64().map_or_else(|| cell(&value), age),
+        (_, Ok(value)) => cell(&value),
     }
+}
+
+fn age(seconds: u64) -> String {
+    format!("{} ago", format_duration(Duration::from_secs(seconds)))
+}
+
+/// Puts `json` on one line, and keeps its meaning. Line breaks and tabs occur only between its
+/// tokens, and other control characters only in its strings, where they can be escaped.
+fn json_line(json: &str) -> String {
+    let parts = json.split(['\n', '\r', '\t']).map(str::trim_ascii);
+    let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
+
+    let mut line = String::new();
+    for c in parts.join(" ").chars() {
+        if breaks_line(c) {
+            let _ = write!(line, "\\u{:04x}", u32::from(c));
+        } else {
+            line.push(c);
+        }
+    }
+    line
 }
 
 fn cell(value: &Value) -> String {
@@ -67,11 +98,36 @@ fn cell(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::CommandResult;
+
+    fn render(json: &str) -> String {
+        super::render(&CommandResult::parse(json).unwrap())
+    }
+
+    #[test]
+    fn a_document_keeps_its_tokens_on_one_line() {
+        for (document, expected) in [
+            (
+                "{\r\n\t\"z\": 1.0,\n  \"a\": \"b  c\"\n}",
+                r#"{ "z": 1.0, "a": "b  c" }"#,
+            ),
+            (
+                "[\"\u{9b}2J\u{202e}\", \"ที่\u{a0}\"]",
+                "[\"\\u009b2J\\u202e\", \"ที่\u{a0}\"]",
+            ),
+            ("true", "true"),
+            ("null", "-"),
+        ] {
+            let table = render(&format!(r#"{{"document": {document}}}"#));
+            assert_eq!(table, format!("DOCUMENT\n{expected}\n"));
+        }
+    }
+
     #[test]
     fn columns_are_ordered_and_aligned_without_control_characters() {
         let rows = serde_json::json!([{"a": null, "member": "node-\u{1b}100"}, {"a": true, "member": "b"}, {"a": ["x", "y"], "member": "c"}]);
         assert_eq!(
-            super::render(&rows),
+            render(&rows.to_string()),
             "MEMBER    A\nnode-100  -\nb         yes\nc         x, y\n"
         );
     }
@@ -79,6 +135,6 @@ mod tests {
     #[test]
     fn the_age_of_a_heartbeat_has_a_unit() {
         let rows = serde_json::json!([{"seen": 0}, {"seen": 75}, {"seen": null}]);
-        assert_eq!(super::render(&rows), "SEEN\n0s ago\n1m 15s ago\n-\n");
+        assert_eq!(render(&rows.to_string()), "SEEN\n0s ago\n1m 15s ago\n-\n");
     }
 }

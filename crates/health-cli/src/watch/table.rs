@@ -7,7 +7,7 @@ use anstyle::{AnsiColor, Style};
 
 use crate::columns::align;
 use crate::probe_result::one_line;
-use crate::report::{RemoteCheck, is_healthy};
+use crate::report::{RemoteCheck, is_failing, is_healthy};
 
 /// How long a change is highlighted.
 const HIGHLIGHT_TIME: Duration = Duration::from_secs(10);
@@ -82,11 +82,9 @@ impl WatchRow {
     }
 
     fn color(&self) -> AnsiColor {
-        match self.status.to_ascii_lowercase().as_str() {
+        match self.status.as_str() {
             status if is_healthy(status) => AnsiColor::Green,
-            "unhealthy" | "unreachable" | "not_ready" | "fail" | "down" | "panicked" => {
-                AnsiColor::Red
-            }
+            status if is_failing(status) || status == "unreachable" => AnsiColor::Red,
             _ => AnsiColor::Yellow,
         }
     }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use health_cluster::{Cluster, MemoryStore, Store};
 use health_core::extension::{self, Extension, Field, Role};
@@ -14,8 +14,9 @@ use health_postgres::PostgresStore;
 use health_testkit::authority::Authority;
 use health_testkit::harness::until;
 use health_testkit::log::Log;
-use health_testkit::postgres;
 use health_testkit::server::{Server, free_port};
+use health_testkit::{postgres, raw};
+use serde_json::value::RawValue;
 use tempfile::TempDir;
 
 const ROLES: [&str; 3] = ["viewer", "operator", "admin"];
@@ -324,7 +325,8 @@ async fn on_postgres_an_outage_is_recorded_afterwards_and_an_edit_is_detected() 
         r#"done maintenance="outage""#,
     );
 
-    a.expect("viewer", "audit verify URL --head 999:00", 1, "cut off");
+    let line = format!("audit verify URL --head 999:{}", "0".repeat(64));
+    a.expect("viewer", &line, 1, "cut off");
 
     let edit = "UPDATE health_cluster SET version = version + 1, \
         value = convert_to(replace(convert_from(value, 'UTF8'), 'disk', 'fan'), 'UTF8') WHERE key LIKE 'audit/%'";
@@ -480,4 +482,157 @@ async fn passwords_in_arguments_and_errors_are_redacted() {
     let text = log.lines_with("audit").concat();
     assert!(text.contains("token=***") && text.contains("password=***"));
     assert!(!text.contains("hunter2"), "{text}");
+}
+
+/// A cluster of one member, which leads.
+async fn single() -> (Node, Cluster) {
+    let node = Node::new("a");
+    let cluster = Cluster::builder(&node.health)
+        .lease(Duration::from_secs(3))
+        .interval(Duration::from_secs(1))
+        .audit_key([7; 16]);
+    let cluster = cluster.join(MemoryStore::new()).await.unwrap();
+    until("the leader", || cluster.is_leader());
+    (node, cluster)
+}
+
+/// Runs a command that succeeds, and returns one field of its result.
+fn field(node: &Node, line: &str, name: &str) -> serde_json::Value {
+    let output = node.expect("admin", &format!("{line} --json"), 0, name);
+    let mut result: serde_json::Value = serde_json::from_str(&output).unwrap();
+    result.get_mut(name).unwrap().take()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_capital_m_is_refused_as_a_unit() {
+    let node = Node::new("a");
+    for line in [
+        "maintenance on URL --for 30M",
+        "maintenance on URL --for 1h30M",
+        "config set URL limit operators --watch 5M",
+        "members URL --timeout 1M",
+        "probe URL --wait 1M",
+    ] {
+        node.expect("admin", line, 2, "`m` for minutes");
+    }
+    assert!(node.is_ready());
+
+    for time in ["30m", "1h30min", "1800", "1month"] {
+        node.expect("admin", &format!("maintenance on URL --for {time}"), 0, "");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_of_a_maintenance_is_shown() {
+    let store = MemoryStore::new();
+    let [member, _other] = pair(async || store.clone()).await;
+    let alone = Node::new("a");
+
+    for (node, options) in [(&alone, ""), (&member, ""), (&member, " --force")] {
+        let line = format!("maintenance on URL{options}");
+        let before = SystemTime::now() - Duration::from_secs(1);
+        let end = field(node, &format!("{line} --for 30m"), "until");
+        let start = humantime::parse_rfc3339(end.as_str().unwrap()).unwrap();
+        let start = start - Duration::from_secs(30 * 60);
+        assert!((before..=SystemTime::now()).contains(&start), "{end}");
+
+        node.expect(
+            "admin",
+            &format!("{line} --for 999999years"),
+            0,
+            "9999-12-31",
+        );
+        assert!(field(node, &line, "until").is_null());
+        assert!(field(node, "maintenance off URL", "until").is_null());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn heads_are_read_as_people_type_them_and_still_reveal_a_cut() {
+    let (node, _cluster) = single().await;
+    let [first, second] = [(); 2].map(|()| {
+        node.expect("admin", "maintenance off URL", 0, "");
+        let head = field(&node, "audit verify URL", "head");
+        head.as_str().unwrap().to_owned()
+    });
+    let verify = |heads: &str, code, part| {
+        let line = format!("audit verify URL --head {heads}");
+        node.expect("viewer", &line, code, part);
+    };
+
+    let mac = second.split_once(':').unwrap().1;
+    for separator in [",", ",\t", "\r\n", "\r", " --head "] {
+        verify(&format!("{first}{separator}{second},"), 0, "intact");
+        verify(&format!("999:{mac}{separator}{second}"), 1, "cut off");
+        verify(&format!("{second}{separator}1:{mac}"), 1, "differs");
+    }
+    verify(&second.to_uppercase(), 0, "intact");
+
+    let shortened = first.strip_suffix(|_| true).unwrap();
+    for wrong in [shortened, &format!("{first};{second}"), mac, "1:", ","] {
+        verify(wrong, 2, "NUMBER:MAC");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_with_an_invalid_head_is_a_bad_request() {
+    let (node, _cluster) = single().await;
+    let beyond_the_end = format!("999:{}", "0".repeat(64));
+    for (head, status) in [("1:abc", "400"), (&beyond_the_end, "409")] {
+        let body = serde_json::json!({ "head": head }).to_string();
+        let request = format!(
+            "POST /commands/audit-verify HTTP/1.1\r\nauthorization: Bearer secret-token-of-viewer\r\n\
+             connection: close\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        let socket = node.directory.path().join("socket");
+        let mut client = std::os::unix::net::UnixStream::connect(socket).unwrap();
+        std::io::Write::write_all(&mut client, request.as_bytes()).unwrap();
+
+        let response = std::io::read_to_string(client).unwrap();
+        assert_eq!(response.split(' ').nth(1), Some(status), "{response}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_document_comes_back_as_it_was_set() {
+    let (node, cluster) = single().await;
+    let received = cluster.register_config::<Option<Box<RawValue>>>("any", |_| Ok(()));
+    let received = received.await.unwrap();
+    let assert_active = |text: &str| {
+        for line in ["get URL any", "get URL any --json", "history URL any"] {
+            node.expect("viewer", &format!("config {line}"), 0, text);
+        }
+        let received = received.borrow().clone().flatten().unwrap();
+        assert_eq!(received.get(), text);
+    };
+
+    let numbers =
+        r#"{"z": 0.21291890726713458, "a": [18446744073709551617, 1.50, 1e3], "m": "a  b"}"#;
+    let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
+    for text in [numbers, &nested(127)] {
+        node.write("document", text);
+        node.expect("admin", "config set URL any document", 0, "");
+        assert_active(text);
+    }
+    node.expect("admin", "config rollback URL any 1", 0, "");
+    assert_active(numbers);
+
+    node.write("document", &nested(128));
+    node.expect("admin", "config set URL any document", 1, "recursion limit");
+}
+
+#[test]
+fn a_response_that_is_too_large_is_named() {
+    let rows = "{},".repeat(2 << 20);
+    let port = raw::serve_http(move |mut stream, _| {
+        let response = format!("HTTP/1.1 200 OK\r\n\r\n[{rows}{{}}]");
+        let _ = std::io::Write::write_all(&mut stream, response.as_bytes());
+        raw::hang(&stream);
+    });
+
+    let output = crate::health(&["members", &format!("http://127.0.0.1:{port}")]);
+    let error = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert!(error.contains("larger than 4 MiB"), "{error}");
 }

@@ -269,3 +269,75 @@ fn wrong_usage_exits_with_code_2() {
         assert_eq!(error.lines().count(), 1, "{error}");
     }
 }
+
+/// Returns the URL of a server that always responds with `status` and `body`.
+pub(crate) fn serve(status: &str, body: &str) -> String {
+    let length = body.len();
+    let response = format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\n\r\n{body}");
+    format!("http://127.0.0.1:{}/", raw::serve_text(response))
+}
+
+/// A report of 1,000 failing checks below `depth` groups, whose names have `length` bytes.
+pub(crate) fn nested_report(depth: usize, length: usize) -> String {
+    let group = format!(
+        r#"{{"status":"UP","components":{{"{}":"#,
+        "n".repeat(length)
+    );
+    let checks = vec![r#"{"name":"db","status":"DOWN"}"#; 1000].join(",");
+    let (open, close) = (group.repeat(depth), "}}".repeat(depth));
+    format!(r#"{open}{{"checks":[{checks}]}}{close}"#)
+}
+
+#[test]
+fn text_in_any_script_is_shown_and_control_sequences_are_not() {
+    for text in [
+        "ฐานข้อมูลไม่พร้อมใช้งาน",
+        "डेटाबेस उपलब्ध नहीं है",
+        "نمی\u{200c}شود\u{200f}",
+        "e\u{301} ⚠\u{fe0f} 👩\u{200d}🔧 🏴\u{e0067}\u{e0062}\u{e0073}\u{e0063}\u{e0074}\u{e007f}",
+    ] {
+        let url = serve("200 OK", &format!("\u{1b}\u{9b}{text}\u{7}\u{202e}"));
+        assert_eq!(probe(&[&url]), (0, format!("{url}: 200 OK: {text}")));
+    }
+}
+
+#[test]
+fn a_report_beyond_a_limit_is_not_read() {
+    for (body, reason) in [
+        (nested_report(8, 1000), "names of its checks exceed 4 MiB"),
+        (nested_report(50, 1), "nested more than 16 deep"),
+        (nested_report(1, 5 << 20), "larger than 4 MiB"),
+        (nested_report(15, 1), "n/db"),
+    ] {
+        let (code, line) = probe(&[&serve("503 Down", &body)]);
+        assert!(code == 1 && line.contains(reason), "{line}");
+    }
+}
+
+#[test]
+fn endless_interim_responses_do_not_delay_the_timeout() {
+    let interim = "HTTP/1.1 100 Continue\r\n\r\n".repeat(10_000);
+    let (sender, sent) = std::sync::mpsc::channel();
+    let port = raw::serve_http(move |mut stream, _| {
+        let mut bytes = 0;
+        while stream.write_all(interim.as_bytes()).is_ok() {
+            bytes += interim.len();
+        }
+        let _ = sender.send(bytes);
+    });
+
+    let url = format!("http://127.0.0.1:{port}/");
+    let expected = format!("{url}: no response within 1s");
+    assert_eq!(probe(&[&url, "--timeout=1s"]), (1, expected));
+    // hyper reads about 50 MB before it yields. On a busy machine the request may not have arrived.
+    let bytes = sent.recv_timeout(std::time::Duration::from_secs(1));
+    assert!(bytes.unwrap_or_default() < 40 << 20, "{bytes:?}");
+}
+
+#[test]
+fn a_response_after_some_interim_ones_counts() {
+    let interim = "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\n\r\n";
+    let port = raw::serve_text(interim.repeat(10) + OK);
+    let url = format!("http://127.0.0.1:{port}/");
+    assert_eq!(probe(&[&url]), (0, format!("{url}: 200 OK: up")));
+}

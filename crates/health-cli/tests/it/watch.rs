@@ -17,6 +17,8 @@ use health_testkit::server::free_port;
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
+use crate::probe::{nested_report, serve};
+
 pub(crate) fn watch(urls: &[&str], stdout: impl Into<Stdio>) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_health"));
     command.arg("watch").args(urls);
@@ -136,4 +138,45 @@ fn ctrl_c_restores_the_terminal() {
     interrupt(child);
     // Shows the cursor, and leaves the alternate screen.
     wait_for("\x1b[?25h\x1b[?1049l");
+}
+
+#[test]
+fn the_status_is_the_worse_of_code_and_body() {
+    let padded = |bytes| format!(r#"{{"status":"down","x":"{}"}}"#, "x".repeat(bytes));
+    let cases = [
+        ("503 Down", r#"{"status":"ok"}"#, "fail: 503"),
+        ("500 Down", r#"{"status":"degraded"}"#, "fail: 500"),
+        ("404 Down", r#"{"status":"green"}"#, "fail: 404"),
+        ("503 Down", r#"{"status":"stopping"}"#, "stopping"),
+        ("503 Down", &padded(4 << 20), "fail: 503"),
+        ("200 OK", r#"{"status":"ok"}"#, "ok"),
+        ("200 OK", "\u{feff}{\"status\":\"DOWN\"}", "DOWN"),
+        ("200 OK", r#"{"version":1}"#, "ok: 200"),
+        ("200 OK", &padded(3 << 20), "down"),
+        ("200 OK", &padded(4 << 20), "unknown: 200"),
+        ("200 OK", r#"{"status":"down","chec"#, "unknown: 200"),
+        ("200 OK", &nested_report(8, 1000), "unknown: 200"),
+    ];
+    let urls = cases.map(|(status, body, _)| serve(status, body));
+    let mut arguments = vec!["--timeout=1m"];
+    arguments.extend(urls.iter().map(String::as_str));
+
+    let output = tempfile::NamedTempFile::new().unwrap();
+    let child = watch(&arguments, output.reopen().unwrap());
+    let status = |url: &String| {
+        let text = std::fs::read_to_string(output.path()).unwrap();
+        let label = format!(" {}: ", url.trim_start_matches("http://"));
+        let (status, _) = text.split_once(&label)?.1.split_once('\n')?;
+        Some(status.to_owned())
+    };
+    until("each node", || urls.iter().all(|url| status(url).is_some()));
+    interrupt(child);
+
+    for (url, (_, _, expected)) in urls.iter().zip(cases) {
+        let status = status(url).unwrap();
+        assert!(
+            status.starts_with(expected),
+            "{status}; expected {expected}"
+        );
+    }
 }
