@@ -1,4 +1,4 @@
-//! Reads numbered lines of bounded length, and can put lines back.
+//! Reads numbered lines of bounded length, and can put lines back. A line ends with LF, CRLF or CR.
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead};
@@ -21,6 +21,8 @@ pub(crate) struct Lines<R> {
     input: R,
     /// The number of lines that were read.
     number: u64,
+    /// Whether the last byte was a CR, so that an LF now belongs to the same line end.
+    follows_cr: bool,
     again: VecDeque<Line>,
 }
 
@@ -30,6 +32,7 @@ impl<R: BufRead> Lines<R> {
         Self {
             input,
             number: 0,
+            follows_cr: false,
             again: VecDeque::new(),
         }
     }
@@ -52,7 +55,13 @@ impl<R: BufRead> Lines<R> {
                 return Ok(None);
             }
 
-            let end = chunk.iter().position(|byte| *byte == b'\n');
+            if std::mem::take(&mut self.follows_cr) && chunk.starts_with(b"\n") {
+                self.input.consume(1);
+                continue;
+            }
+
+            let end = chunk.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+            self.follows_cr = end.and_then(|end| chunk.get(end)) == Some(&b'\r');
             let part = chunk.get(..end.unwrap_or(chunk.len())).unwrap_or(chunk);
             length = length.saturating_add(part.len());
             if length <= LONGEST {
@@ -105,7 +114,9 @@ mod tests {
             ("", &[][..]),
             ("\n", &[""]),
             ("ab\n\nc", &["ab", "", "c"]),
-            ("ab\r\nc\n", &["ab\r", "c"]),
+            ("ab\r\nc\r\n", &["ab", "c"]),
+            ("ab\r\rc\r", &["ab", "", "c"]),
+            ("a\r\n\nb\n\rc", &["a", "", "b", "", "c"]),
         ] {
             let expected: Vec<_> = (1..)
                 .zip(expected.iter().map(|line| Some((*line).to_owned())))

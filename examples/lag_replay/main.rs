@@ -6,12 +6,13 @@ mod report;
 mod trace;
 
 use std::fmt::Display;
-use std::io::{self, BufRead, IsTerminal, Write};
+use std::io::{self, BufReader, IsTerminal, Read, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
 use csv::WriterBuilder;
+use encoding_rs_io::DecodeReaderBytes;
 use health_examples::{USAGE, fail, positive_duration};
 use thiserror::Error;
 
@@ -125,9 +126,10 @@ fn is_broken_pipe(error: &csv::Error) -> bool {
     matches!(error.kind(), csv::ErrorKind::Io(io) if io.kind() == io::ErrorKind::BrokenPipe)
 }
 
-fn run(flags: &Flags, input: impl BufRead, output: impl Write) -> Result<(), Failure> {
+fn run(flags: &Flags, input: impl Read, output: impl Write) -> Result<(), Failure> {
     let mut replay = Replay::new(&flags.horizon, flags.threshold)?;
-    let mut records = Records::new(input);
+    // Some programs write a byte order mark, and PowerShell writes UTF-16.
+    let mut records = Records::new(BufReader::new(DecodeReaderBytes::new(input)));
     let (line, columns) = match records.read().map_err(Failure::Read)? {
         None => (1, Err(TraceError::Empty)),
         Some(header) => (header.line, Columns::of(header.fields.as_ref())),

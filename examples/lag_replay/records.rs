@@ -98,7 +98,7 @@ impl<R: BufRead> Records<R> {
     }
 }
 
-/// Parses one record. A carriage return at its end is whitespace in the last field.
+/// Parses one record.
 fn split(text: &[u8]) -> Result<ByteRecord, csv::Error> {
     if !text.contains(&b'"') {
         return Ok(text.split(|byte| *byte == b',').collect());
@@ -133,7 +133,7 @@ impl Quote {
     fn read(&mut self, text: &[u8]) {
         for byte in text {
             *self = match (*self, byte) {
-                (Self::Open, b'"') | (Self::Closed, b' ' | b'\r') => Self::Closed,
+                (Self::Open, b'"') | (Self::Closed, b' ') => Self::Closed,
                 (Self::Begin | Self::Closed, b'"') | (Self::Open, _) => Self::Open,
                 (Self::Begin | Self::Plain | Self::Closed, b',') => Self::Begin,
                 (Self::Closed | Self::Broken, _) => Self::Broken,
@@ -183,7 +183,7 @@ mod tests {
     fn a_record_knows_its_line_past_empty_ones() {
         expect("", &[]);
         expect("a,b\n\n\nc,d", &[(1, &["a", "b"]), (4, &["c", "d"])]);
-        expect("\r\na\r\n\r\nb\r\n", &[(2, &["a\r"]), (4, &["b\r"])]);
+        expect("\r\na\r\n\r\nb\r\n", &[(2, &["a"]), (4, &["b"])]);
         expect("\"a\nb\",c\n\nd\n", &[(1, &["a\nb", "c"]), (4, &["d"])]);
     }
 
@@ -192,7 +192,7 @@ mod tests {
         expect("\"a, \"\"b\"\"\",\"\"\n", &[(1, &["a, \"b\"", ""])]);
         expect("a\"b,c\nd\n", &[(1, &["a\"b", "c"]), (2, &["d"])]);
         expect("\"a\"b,\0\n", &[(1, &["ab", "\0"])]);
-        expect("\"a\"\"\nb\"\r\nc\n", &[(1, &["a\"\nb\r"]), (3, &["c"])]);
+        expect("\"a\"\"\nb\"\r\nc\n", &[(1, &["a\"\nb"]), (3, &["c"])]);
     }
 
     #[test]

@@ -126,10 +126,8 @@ fn position_field(
     })
 }
 
-/// Normalizes the name of a column. Some programs write a byte order mark before the first.
 fn name(field: &[u8]) -> String {
-    let text = String::from_utf8_lossy(field);
-    text.trim_start_matches('\u{feff}').trim().to_owned()
+    String::from_utf8_lossy(field).trim().to_owned()
 }
 
 fn shown(text: &str) -> String {
@@ -183,8 +181,6 @@ mod tests {
                 applied: 5,
             }
         );
-        let marked = record(&["\u{feff}t_secs", "leader_pos", "applied_pos"]);
-        assert_eq!(Columns::of(Some(&marked)), Ok(Columns([0, 1, 2])));
     }
 
     #[test]

@@ -115,7 +115,10 @@ fn traces_of_other_programs_are_read() {
 
     for (case, text) in [
         ("crlf", plain.replace('\n', "\r\n")),
+        ("cr", plain.replace('\n', "\r")),
+        ("cr and a further column", plain.replace('\n', ",note\r")),
         ("mark", format!("\u{feff}{plain}")),
+        ("mark and an empty line", format!("\u{feff}\r\n{plain}")),
         ("no last line end", plain.trim_end().to_owned()),
         (
             "quoted, further columns, another order",
@@ -132,6 +135,10 @@ fn traces_of_other_programs_are_read() {
         }
         assert_eq!(found.len(), 2, "{case}");
     }
+
+    let marked = format!("\u{feff}{plain}");
+    let utf16: Vec<_> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert_eq!(rows(&replay(&[], &utf16).stdout), expected);
 
     assert_eq!(good(&[], "t_secs,leader_pos,applied_pos\n").len(), 0);
     let most = u64::MAX;
@@ -182,6 +189,7 @@ fn an_invalid_row_ends_the_replay_after_the_rows_before_it() {
     for (text, line) in [
         ("2,x,30\n".replace('\n', "\r\n"), 4),
         ("\n\n2,x,30\n".to_owned(), 6),
+        ("2,20,20,\"a\rb\"\r3,x,30\r".to_owned(), 6),
         ("\r\n2,20,20,\"a\r\nb\"\r\n3,x,30".to_owned(), 7),
         ("9999999999999,30,30\n".to_owned(), 4),
     ] {
