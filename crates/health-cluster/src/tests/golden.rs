@@ -1,5 +1,5 @@
-//! Records as this release stores them. Add a record for each new shape, and keep the old one for a
-//! minor release: see `docs/compatibility.md`.
+//! Records as releases have stored them. Each must open in every later release, so add a record for
+//! each new shape, and never change or remove one: see `docs/compatibility.md`.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -37,6 +37,7 @@ mod secrets;
 )]
 mod shutdown_guide;
 mod startup;
+mod stored_formats;
 mod streams;
 mod tonic_guide;
 mod twin;
