@@ -15,8 +15,8 @@
 //!
 //! A request is `POST /commands/NAME` with a bearer token, and a JSON object of at most 512 KiB as
 //! the arguments. The response is 200 with the result, or `{"error": REASON}` with 401 (token), 403
-//! (role), 404 (no such command), 400, 408 or 413 (body), 409 (refused or failed) or 429 (32
-//! commands are running).
+//! (role), 404 (no such command), 400 (invalid arguments), 408 or 413 (body), 409 (refused or
+//! failed) or 429 (32 commands are running).
 //!
 //! A command that requires more than the `viewer` role is recorded in the audit log before it acts,
 //! and again with its result. It keeps running if the client disconnects. Every command is

@@ -67,6 +67,26 @@ async fn endless_interim_responses_and_chunks_are_not_read_to_their_end() {
 }
 
 #[tokio::test]
+async fn a_flood_of_interim_responses_does_not_delay_the_timeout() {
+    let sent = Arc::new(Mutex::new(0));
+    // The flood lasts as long as the test, because hyper reads on until it yields.
+    let counter = Arc::downgrade(&sent);
+    let port = raw::serve_http(move |mut stream, _| {
+        let _ = socket2::SockRef::from(&stream).set_linger(Some(std::time::Duration::ZERO));
+        let interim = "HTTP/1.1 100 Continue\r\n\r\n".repeat(1000);
+        while stream.write_all(interim.as_bytes()).is_ok()
+            && let Some(sent) = counter.upgrade()
+        {
+            *sent.lock().unwrap() += interim.len();
+        }
+    });
+
+    assert_times_out(http(port), "no response in time").await;
+    let sent = *sent.lock().unwrap();
+    assert!(sent < 40 << 20, "hyper yields after about 50 MB: {sent}");
+}
+
+#[tokio::test]
 async fn an_endless_body_is_read_up_to_the_limit() {
     let port = raw::serve_http(|mut stream, _| {
         let _ = stream.write_all(HEAD);

@@ -244,7 +244,7 @@ const CRITICAL: [&str; 8] = [
 
 #[test]
 fn a_critical_failure_ends_it_with_70() {
-    let arguments = [&CRITICAL[..], &["--mode", "enforce"], &NO_DELAY].concat();
+    let arguments = [&CRITICAL[..], &["--critical-mode", "enforce"], &NO_DELAY].concat();
     let end = Graceful::start(&arguments).end();
     assert_eq!(end.code, Some(70), "{end:?}");
     assert!(end.report.contains("critical check `ledger`"), "{end:?}");
@@ -252,7 +252,7 @@ fn a_critical_failure_ends_it_with_70() {
 
 #[test]
 fn a_dry_run_only_logs() {
-    let arguments = [&CRITICAL[..], &["--mode", "dry-run"], &NO_DELAY].concat();
+    let arguments = [&CRITICAL[..], &["--critical-mode", "dry-run"], &NO_DELAY].concat();
     let mut service = Graceful::start(&arguments);
     service.until_logged("not shutting down in a dry run");
     assert_eq!(service.probe("/health"), 503);
