@@ -76,6 +76,18 @@ fn heartbeats_and_the_summary() {
 }
 
 #[test]
+fn a_heartbeat_with_and_without_its_budgets() {
+    let mut with_budgets = heartbeat();
+    with_budgets["member"]["budgets"] = json!(["db"]);
+    assert_readable::<Heartbeat>(&with_budgets, &[]);
+
+    for (record, counts) in [(heartbeat(), true), (with_budgets, false)] {
+        let Heartbeat { member, .. } = serde_json::from_str(&record.to_string()).unwrap();
+        assert_eq!(member.has_budget("queue"), counts);
+    }
+}
+
+#[test]
 fn a_member_with_an_unknown_status_and_phase_stays_listed() {
     let mut later = heartbeat();
     later["member"]["status"] = "warming".into();
@@ -93,6 +105,22 @@ fn the_lease() {
 }
 
 #[test]
+fn the_lease_with_crashes_and_moves() {
+    let lease = json!({
+        "epoch": 3, "leader": null, "beat": 7, "lease_ms": 15000, "summary": null, "has_failed": true,
+        "crashes": {"count": 3, "running": 2, "missing": 1, "ran_ms": 5, "wait_ms": 60000},
+        "moves": {"counts": {"billing": 2}, "tried": ["a"]},
+    });
+    assert_readable::<LeaseRecord>(&lease, &["", "/crashes", "/moves"]);
+}
+
+#[test]
+fn the_round_of_a_job_with_fixed_times() {
+    let round = json!({"epoch": 3, "started_ms": 0, "ending": null, "due_ms": 7_200_000});
+    assert_readable::<crate::leader::schedule::RoundRecord>(&round, &[""]);
+}
+
+#[test]
 fn the_round_of_a_job() {
     let round = json!({
         "epoch": 3, "started_ms": 8, "ending": "failed", "ended_ms": 9, "failures": 1, "losses": 2,
@@ -105,6 +133,12 @@ fn the_round_of_a_job() {
 fn restarts() {
     let restarts = json!({"members": {"a": {"check": "db", "unix_ms": 9, "members": 3}}});
     assert_readable::<Restarts>(&restarts, &["", "/members/a"]);
+}
+
+#[test]
+fn a_restart_while_another_member_is_away() {
+    let reservation = json!({"check": "db", "unix_ms": 9, "members": 2, "away": ["b"]});
+    assert_readable::<Restarts>(&json!({"members": {"a": reservation}}), &["/members/a"]);
 }
 
 #[test]
