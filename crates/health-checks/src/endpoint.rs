@@ -3,6 +3,8 @@
 use std::fmt;
 use std::net::Ipv6Addr;
 
+use health_core::integration::text::trim;
+
 /// The longest name of DNS, RFC 1035 section 2.3.4.
 const MAX_NAME: usize = 253;
 const MAX_LABEL: usize = 63;
@@ -16,6 +18,7 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     /// Reads `host:port`, `1.2.3.4:port`, `[::1]:port`.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let text = trim(text);
         Self::try_parse(text).ok_or_else(|| {
             let text = Quoted(text);
             format!(

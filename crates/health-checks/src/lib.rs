@@ -29,7 +29,8 @@
 //! [`Registration`](health_core::Registration).
 //!
 //! Constructors and setters never fail. [`Health::register`](health_core::Health::register)
-//! validates the options, and returns the first problem.
+//! validates the options, and returns the first problem. White space around a URL, an address or a
+//! host name is ignored.
 //!
 //! # Checks
 //!

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use health_core::integration::lock;
+use health_core::integration::text::trim;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 
 use self::sntp::{ClockSample, SntpError};
@@ -174,7 +175,7 @@ fn parse_servers<S: AsRef<str>>(
 ) -> Result<Vec<NtpServer>, String> {
     let mut parsed = Vec::new();
     for (number, server) in (1_usize..).zip(servers) {
-        let Some(server) = NtpServer::parse(server.as_ref()) else {
+        let Some(server) = NtpServer::parse(trim(server.as_ref())) else {
             // The text is not shown, as it may be a URL with a password.
             return Err(format!(
                 "server {number} is invalid; expected `host` or `host:port`"

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use async_trait::async_trait;
+use health_core::integration::text::trim;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout_at;
@@ -87,6 +88,7 @@ impl CertificateCheck {
     ///
     /// Registration fails unless `name` is a host name.
     pub fn server_name(mut self, name: &str) -> Self {
+        let name = trim(name);
         let problem = format!("{} is not a host name", Quoted(name));
         self.server_name = Some(require(is_name(name), problem).map(|()| name.to_owned()));
         self

@@ -4,6 +4,8 @@ use std::time::Instant;
 use std::{fmt, io};
 
 use async_trait::async_trait;
+use health_core::integration::login;
+use health_core::integration::text::{BYTE_ORDER_MARK, trim};
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
 use reqwest::header::{self, HeaderName, HeaderValue};
 use reqwest::{Method, Request, Url};
@@ -85,7 +87,8 @@ impl HttpCheck {
     /// Creates a check that sends a `GET` request to `url`.
     ///
     /// Registration fails unless `url` is a valid `http` or `https` URL. `https` needs the `ring`
-    /// or `aws-lc-rs` feature.
+    /// or `aws-lc-rs` feature. Write special characters in a password as `%XX`. Registration also
+    /// fails if an `@` after the host may be the end of a password; write that one as `%40`.
     pub fn new(url: &str) -> Self {
         Self(Exchange::new(url, HttpClient::Own(Client::default()))).update(|exchange| {
             let has_tls = cfg!(any(feature = "aws-lc-rs", feature = "ring"));
@@ -143,6 +146,7 @@ impl HttpCheck {
                 !FRAMING.contains(&name),
                 format!("the client sets the header `{name}` itself"),
             )?;
+            let value = value.trim_start_matches(BYTE_ORDER_MARK);
             let mut value = HeaderValue::from_bytes(value.as_bytes())
                 .map_err(|_| format!("the header `{name}` has a control character"))?;
             value.set_sensitive(true);
@@ -262,6 +266,8 @@ impl HttpCheck {
 
 impl Exchange {
     fn new(url: &str, client: HttpClient) -> Result<Self, String> {
+        let url = trim(url);
+        let is_ambiguous = login::is_ambiguous(url);
         // As in `http://$HOST/health` with an empty variable. The parser would take `health` as the
         // host.
         let has_host = url.split('/').nth(2).is_some_and(|host| !host.is_empty());
@@ -275,6 +281,7 @@ impl Exchange {
             has_host && url.domain().is_none_or(is_name) && url.port() != Some(0),
             "the URL has no valid host and port",
         )?;
+        require(!is_ambiguous, login::AMBIGUOUS)?;
         Ok(Self {
             request: Request::new(Method::GET, url),
             expectation: Expectation::default(),

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use health_core::integration::text::trim;
 use health_core::integration::to_f64;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 
@@ -55,6 +56,7 @@ impl DnsCheck {
     ///
     /// Registration fails unless `name` is a host name. An IP address is not one.
     pub fn new(name: &str) -> Self {
+        let name = trim(name);
         let validation = require(
             is_name(name) && name.parse::<IpAddr>().is_err(),
             format!("{} is not a host name in ASCII", Quoted(name)),

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use health_core::integration::text::trim;
 use percent_encoding::percent_decode_str;
 
 /// User and password of a URL. Its `Debug` shows neither.
@@ -50,6 +51,23 @@ pub fn describe_parameter(name: &str) -> String {
     } else {
         "a parameter".to_owned()
     }
+}
+
+/// Splits a list of URLs at its commas, and trims each.
+///
+/// Returns `None` if a comma may be part of a password, as in `user:a@b,c@host`. So a later URL
+/// without a scheme may only repeat the login of the first.
+pub fn split_urls(list: &str) -> Option<Vec<&str>> {
+    let urls: Vec<_> = list.split(',').map(trim).collect();
+    let first = login_of(urls.first()?);
+    let is_separate =
+        |url: &&str| url.contains("://") || login_of(url).is_none_or(|login| Some(login) == first);
+    urls.iter().all(is_separate).then_some(urls)
+}
+
+fn login_of(url: &str) -> Option<&str> {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    rest.rsplit_once('@').map(|(login, _)| login)
 }
 
 #[cfg(test)]

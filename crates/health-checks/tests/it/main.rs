@@ -14,6 +14,7 @@
 mod custom_server;
 mod distributed;
 mod gauge;
+mod input;
 mod net;
 mod passive;
 mod support;
