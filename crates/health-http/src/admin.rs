@@ -30,15 +30,15 @@ mod refusals;
 mod service;
 
 use std::convert::Infallible;
+use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use health_core::integration::debug_as_sentence;
+use health_core::integration::{debug_as_sentence, pem};
 use health_core::{BoxError, Health};
 use hyper::service::service_fn;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::CryptoProvider;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
 use crate::server::{
     Address, BindError, Limits, Listener, ServeError, Server, ServerHandle, ToAddress,
@@ -59,8 +59,9 @@ pub enum AdminError {
         /// The first problem in the file. It never contains a token.
         problem: String,
     },
-    /// The certificate or its key is invalid, or there is no crypto provider.
-    #[error("cannot use the certificate and key of the admin service: {0}")]
+    /// The certificate or its key is invalid, or there is no crypto provider. It never contains
+    /// the key.
+    #[error("the admin service cannot use TLS: {0}")]
     Tls(BoxError),
     /// The address is reachable from the network, so tokens would cross it unencrypted.
     #[error(
@@ -80,7 +81,6 @@ debug_as_sentence!(AdminError);
 /// Configures and starts the [admin service](self).
 ///
 /// Use it to let operators put a node into maintenance, or run the commands of a cluster.
-#[derive(Debug)]
 #[must_use = "call `serve`"]
 pub struct AdminServer {
     health: Health,
@@ -92,7 +92,8 @@ impl AdminServer {
     /// Creates a server that accepts the operators listed in the file at `operators`.
     ///
     /// Each line of the file is `NAME ROLE TOKEN`, and `#` starts a comment. The role is `viewer`,
-    /// `operator` or `admin`. A token must have at least 16 bytes.
+    /// `operator` or `admin`. A token must have at least 16 bytes. The file is UTF-8, or UTF-16
+    /// with a byte order mark.
     ///
     /// The file is read for each request, so a change applies immediately. A line that becomes
     /// malformed grants no access, and neither does a file that becomes unreadable. Both log a
@@ -128,8 +129,10 @@ impl AdminServer {
     pub fn serve(self, address: impl ToAddress) -> Result<ServerHandle, AdminError> {
         let tls = self.tls.transpose().map_err(AdminError::Tls)?;
         let path = self.operators;
-        let operators = OperatorsFile::open(&path)
-            .map_err(|problem| AdminError::Operators { path, problem })?;
+        let operators = OperatorsFile::open(&path).map_err(|problem| AdminError::Operators {
+            path: operators::shown(&path).into(),
+            problem,
+        })?;
         let listener = Listener::bind(&address)?;
         if tls.is_none() && !listener.is_local() {
             return Err(AdminError::NeedsTls(listener.local_addr().clone()));
@@ -142,6 +145,14 @@ impl AdminServer {
         let mut server = Server::new(listener, service, Limits::default());
         server.transport.tls = tls.map(Arc::new);
         Ok(server.serve().map_err(ServeError)?)
+    }
+}
+
+impl fmt::Debug for AdminServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AdminServer")
+            .field("operators", &operators::shown(&self.operators))
+            .finish_non_exhaustive()
     }
 }
 
@@ -159,9 +170,10 @@ fn tls_config(chain: &[u8], key: &[u8]) -> Result<ServerConfig, BoxError> {
     let provider = installed
         .or_else(|| PROVIDERS.first().map(|create| create().into()))
         .ok_or("no crypto provider; enable the feature `ring` or `aws-lc-rs` of health-http")?;
-    let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>()?;
+    let chain = pem::certificates(chain, "the certificate chain")?;
+    let key = pem::private_key(key, "the key")?;
     Ok(ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
-        .with_single_cert(chain, PrivateKeyDer::from_pem_slice(key)?)?)
+        .with_single_cert(chain, key)?)
 }

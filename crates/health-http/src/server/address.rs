@@ -7,12 +7,15 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use health_core::integration::login;
+use health_core::integration::text::trim;
+
 use super::error::BindError;
 
 /// The address of a server: `HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`.
 ///
-/// Parse one to validate a setting early. A server's `local_addr` returns the address that it has
-/// bound.
+/// Parse one to validate a setting early; white space around it is ignored. A server's `local_addr`
+/// returns the address that it has bound.
 ///
 /// # Examples
 ///
@@ -72,7 +75,7 @@ impl ToAddress for (String, u16) {}
 impl<T: ToAddress + ?Sized> ToAddress for &T {}
 
 mod sealed {
-    use super::{Address, BindError, IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+    use super::{Address, BindError, IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, login, trim};
 
     pub trait Sealed {
         fn to_address(&self) -> Result<Address, BindError>;
@@ -123,9 +126,10 @@ mod sealed {
     impl Sealed for (&str, u16) {
         fn to_address(&self) -> Result<Address, BindError> {
             let (host, port) = *self;
+            let host = trim(host);
             match host.parse::<IpAddr>() {
                 Ok(ip) => (ip, port).to_address(),
-                Err(_) => Ok(Address::Named(format!("{host}:{port}"))),
+                Err(_) => Ok(Address::Named(format!("{}:{port}", login::mask(host)))),
             }
         }
     }
@@ -147,6 +151,7 @@ impl FromStr for Address {
     type Err = BindError;
 
     fn from_str(text: &str) -> Result<Self, BindError> {
+        let text = trim(text);
         match text.strip_prefix("unix:") {
             Some("") => {}
             Some(path) => return Ok(Self::Unix(path.into())),
@@ -160,7 +165,7 @@ impl FromStr for Address {
             }
         }
         Err(BindError::Invalid {
-            address: text.to_owned(),
+            address: login::mask(text),
         })
     }
 }
@@ -169,7 +174,7 @@ fn is_host_and_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else {
         return false;
     };
-    !host.is_empty() && !host.contains(':') && port.parse::<u16>().is_ok()
+    !host.is_empty() && !host.contains([':', '@']) && port.parse::<u16>().is_ok()
 }
 
 impl fmt::Display for Address {

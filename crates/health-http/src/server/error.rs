@@ -12,7 +12,7 @@ pub enum BindError {
     #[error("`{address}` is not an address; expected HOST:PORT, [IPV6]:PORT or unix:PATH")]
     #[non_exhaustive]
     Invalid {
-        /// The address as given.
+        /// The address as given, without a user and a password.
         address: String,
     },
     /// The host name cannot be resolved.

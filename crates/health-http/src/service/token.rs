@@ -3,6 +3,7 @@
 use std::fmt;
 
 use health_core::integration::debug_as_sentence;
+use health_core::integration::text::trim;
 use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use subtle::{Choice, ConstantTimeEq};
 use thiserror::Error;
@@ -52,14 +53,15 @@ debug_as_sentence!(TokenError);
 impl Token {
     /// Creates a token from `secret`, such as the output of `openssl rand -hex 32`.
     ///
-    /// Surrounding whitespace is removed, so the contents of a file can be passed as they are.
+    /// Surrounding white space and a byte order mark are removed, so the contents of a file can be
+    /// passed as they are.
     ///
     /// # Errors
     ///
     /// Fails if the secret has fewer than 16 or more than 256 bytes, or contains a character that
     /// RFC 6750 (section 2.1) does not allow in a bearer token.
     pub fn new(secret: &str) -> Result<Self, TokenError> {
-        let secret = secret.trim().as_bytes();
+        let secret = trim(secret).as_bytes();
         let padded = padded(secret).ok_or(TokenError::TooLong(secret.len()))?;
         if secret.len() < MIN_TOKEN {
             return Err(TokenError::TooShort(secret.len()));

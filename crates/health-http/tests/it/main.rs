@@ -1,5 +1,7 @@
 //! The integration tests of health-http.
 
+#[cfg(feature = "admin")]
+mod admin;
 #[cfg(all(feature = "axum", feature = "prometheus", feature = "ui"))]
 mod axum;
 #[allow(dead_code, reason = "shared with the tests of the server")]
