@@ -62,6 +62,7 @@ pub(crate) struct Connector {
 }
 
 /// How a connection is encrypted.
+#[derive(Clone)]
 pub(crate) enum Transport {
     Plain,
     /// The channel does the handshake, with the settings of the endpoints.
@@ -85,12 +86,9 @@ impl Connector {
         connector.set_connect_timeout(endpoint.get_connect_timeout());
 
         let tls = match &self.transport {
-            // The client selects this scheme for OpenSSL's options. A tonic without TLS would
-            // connect in plain text.
+            // A tonic without TLS would connect in plain text.
             Transport::Plain if endpoint.uri().scheme() == Some(&Scheme::HTTPS) => {
-                return Err(
-                    "cannot use `with_openssl_tls`; pass the service's client instead".into(),
-                );
+                return Err("an https:// endpoint has no TLS settings".into());
             }
             Transport::Plain | Transport::ClientTls => {
                 return Ok(endpoint.connect_with_connector_lazy(connector));

@@ -9,12 +9,12 @@ use etcd_client::{Client, ConnectOptions, Error, GetOptions, GetResponse};
 use health_checks::InvalidSettings;
 use health_core::integration::lock;
 use tokio::sync::OnceCell;
-use tokio_rustls::TlsConnector;
 
 use crate::channel::{Connector, HostResolver, Transport};
-use crate::endpoints::{Address, Endpoints};
+use crate::endpoints::{Address, Endpoints, invalid};
 use crate::error::{is_broken, is_stale_token};
 use crate::hedge::{Hedge, MAX_ATTEMPTS};
+use crate::options::TlsOptions;
 
 /// The way in which a check or a store reaches etcd. The service's `etcd_client::Client` converts
 /// into one, and its timeouts then apply as well.
@@ -55,7 +55,7 @@ struct Endpoint {
     address: Address,
     /// Shared by the endpoints of a host.
     resolver: Arc<HostResolver>,
-    tls: Option<TlsConnector>,
+    transport: Transport,
     options: ConnectOptions,
     client: Mutex<Arc<OnceCell<Client>>>,
 }
@@ -121,12 +121,12 @@ impl ConnectionSource {
     /// each endpoint. Use it for settings that a URL cannot express.
     ///
     /// Credentials in the endpoints replace those in the options. `with_tls` replaces the TLS
-    /// settings of the endpoints. For OpenSSL, pass the service's client instead:
-    /// `with_openssl_tls` is not supported here.
+    /// settings of the endpoints.
     ///
     /// # Errors
     ///
-    /// Fails as [`connect`](Self::connect) does.
+    /// Fails as [`connect`](Self::connect) does, and if `configure` calls `with_openssl_tls`. For
+    /// OpenSSL, pass the service's client instead.
     ///
     /// # Examples
     ///
@@ -155,10 +155,21 @@ impl ConnectionSource {
             if let Some(login) = endpoints.credentials.clone() {
                 options = options.with_user(login.user, login.password.unwrap_or_default());
             }
+            let transport = match TlsOptions::of(&options) {
+                TlsOptions::Unset => endpoints
+                    .tls(address)
+                    .map_or(Transport::Plain, Transport::OwnTls),
+                TlsOptions::Rustls => Transport::ClientTls,
+                TlsOptions::OpenSsl => {
+                    return Err(invalid(
+                        "cannot use `with_openssl_tls`; pass the service's client instead",
+                    ));
+                }
+            };
             members.endpoints.push(Endpoint {
                 address: address.clone(),
                 resolver: Arc::clone(resolver.or_default()),
-                tls: endpoints.tls(address),
+                transport,
                 options,
                 client: Mutex::default(),
             });
@@ -222,38 +233,16 @@ impl Members {
 
 impl Endpoint {
     async fn connect(&self) -> Result<Client, Error> {
-        if self.has_tls_options().await {
-            return self
-                .connect_to(&self.address.url(), Transport::ClientTls)
-                .await;
-        }
-        let Some(tls) = self.tls.clone() else {
-            return self.connect_to(&self.address.url(), Transport::Plain).await;
+        let url = match self.transport {
+            // Our connector does the handshake, so the client must not.
+            Transport::OwnTls(_) => format!("http://{}", self.address.authority),
+            Transport::Plain | Transport::ClientTls => self.address.url(),
         };
-        // Our connector does the handshake, so the client must not.
-        let url = format!("http://{}", self.address.authority);
-        self.connect_to(&url, Transport::OwnTls(tls)).await
-    }
-
-    /// Whether the service has called `with_tls`. The options are private, but with that one the
-    /// client refuses the `http` scheme. The URL has no host, so no connection is made.
-    async fn has_tls_options(&self) -> bool {
-        let refusal = self.connect_to("http://", Transport::Plain).await;
-        matches!(refusal, Err(Error::InvalidArgs(_)))
-    }
-
-    async fn connect_to(&self, url: &str, transport: Transport) -> Result<Client, Error> {
-        let resolver = self.resolver.clone();
-        let options = Some(self.options.clone());
-        Client::connect_with_balanced_channel(
-            [url],
-            options,
-            Connector {
-                resolver,
-                transport,
-            },
-        )
-        .await
+        let connector = Connector {
+            resolver: self.resolver.clone(),
+            transport: self.transport.clone(),
+        };
+        Client::connect_with_balanced_channel([url], Some(self.options.clone()), connector).await
     }
 
     async fn send<T, F>(&self, request: &impl Fn(Client) -> F) -> Result<T, Error>

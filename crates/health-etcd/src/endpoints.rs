@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use health_checks::InvalidSettings;
-use health_checks::server::{Credentials, describe_parameter};
+use health_checks::server::{Credentials, describe_parameter, split_urls};
 use health_checks::tls::{ClientCertificate, Tls};
+use health_core::integration::text::trim;
 use http::uri::Authority;
 use percent_encoding::percent_decode_str;
 use tokio_rustls::TlsConnector;
@@ -33,16 +34,12 @@ impl Endpoints {
     /// Parses `[http[s]://][user:password@]host:port`, or several of these separated by commas, and
     /// then an optional query. The error does not repeat the text, which may contain a password.
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidSettings> {
-        let (list, query) = text.split_once('?').unwrap_or((text, ""));
+        let (list, query) = trim(text).split_once('?').unwrap_or((text, ""));
 
         let mut addresses = Vec::new();
         let mut credentials = None;
-        for endpoint in list.split(',') {
-            let (address, login) = parse(endpoint).ok_or_else(|| {
-                invalid(
-                    "cannot use the endpoints; expected http[s]://[user:password@]host:port, or several separated by commas; write special characters in a password as %XX",
-                )
-            })?;
+        for endpoint in split_urls(list).ok_or_else(malformed)? {
+            let (address, login) = parse(endpoint).ok_or_else(malformed)?;
             addresses.push(address);
             if credentials.is_some() && login.is_some() && credentials != login {
                 return Err(invalid(
@@ -87,8 +84,14 @@ impl Address {
     }
 }
 
-fn invalid(problem: impl Into<String>) -> InvalidSettings {
+pub(crate) fn invalid(problem: impl Into<String>) -> InvalidSettings {
     InvalidSettings::new(NAME, problem)
+}
+
+fn malformed() -> InvalidSettings {
+    invalid(
+        "cannot use the endpoints; expected http[s]://[user:password@]host:port, or several separated by commas; write special characters in a password as %XX",
+    )
 }
 
 fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
@@ -126,6 +129,8 @@ fn tls_connector(query: &str) -> Result<TlsConnector, InvalidSettings> {
             "cacert" => &mut roots,
             "cert" => &mut certificate,
             "key" => &mut key,
+            // The name may be a part of a password.
+            _ if query.contains('@') => return Err(malformed()),
             _ => {
                 let parameter = describe_parameter(name);
                 return Err(invalid(format!(

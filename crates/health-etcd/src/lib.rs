@@ -17,6 +17,7 @@ mod error;
 mod hedge;
 mod key_value;
 mod member;
+mod options;
 #[cfg(feature = "cluster")]
 mod store;
 

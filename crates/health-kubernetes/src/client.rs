@@ -1,7 +1,7 @@
 //! Creates a client of the API server.
 
 use health_checks::{InvalidSettings, tls};
-use health_core::integration::error_chain;
+use health_core::integration::{Redaction, error_chain};
 use kube::config::KubeconfigError;
 use kube::{Client, Config};
 
@@ -41,7 +41,8 @@ fn invalid(error: &(dyn std::error::Error + 'static)) -> InvalidSettings {
     let problem = match cause.or(error.downcast_ref()) {
         // The parser quotes the lines around the mistake, which may hold a token.
         Some(KubeconfigError::Parse(_)) => "the kubeconfig cannot be parsed".to_owned(),
-        _ => error_chain(error),
+        // The error about a damaged key quotes the key.
+        _ => Redaction::default().line(&error_chain(error)),
     };
     InvalidSettings::new("kubernetes", problem)
 }

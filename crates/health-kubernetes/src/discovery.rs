@@ -6,6 +6,7 @@ use std::fmt;
 use async_trait::async_trait;
 use health_cluster::Discovery;
 use health_core::BoxError;
+use health_core::integration::text::trim;
 use k8s_openapi::api::discovery::v1::{Endpoint, EndpointSlice};
 use kube::api::ListParams;
 use kube::{Api, Client};
@@ -41,14 +42,14 @@ impl EndpointSlices {
         Self {
             namespace: client.default_namespace().to_owned(),
             client,
-            service: service.into(),
+            service: trim(&service.into()).to_owned(),
         }
     }
 
     /// Sets the namespace of the Service. The default is the client's, which in a pod is the pod's
     /// namespace.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
-        self.namespace = namespace.into();
+        trim(&namespace.into()).clone_into(&mut self.namespace);
         self
     }
 }

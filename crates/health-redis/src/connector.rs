@@ -9,6 +9,8 @@ use std::sync::Arc;
 use health_checks::InvalidSettings;
 use health_checks::server::{ErrorKind, Resolver, ServerError, connect_to_any, describe_parameter};
 use health_checks::tls::Tls;
+use health_core::integration::login;
+use health_core::integration::text::trim;
 use redis::aio::{MultiplexedConnection, PubSub};
 use redis::io::AsyncDNSResolver;
 use redis::{
@@ -59,8 +61,13 @@ impl From<Client> for Connector {
 
 impl Connector {
     /// The error does not repeat the URL, which may contain a password.
-    pub(crate) fn parse(url: &str, tls: Option<Tls>) -> Result<Self, InvalidSettings> {
-        let mut url = redis::parse_redis_url(url).ok_or_else(invalid_url)?;
+    pub(crate) fn parse(text: &str, tls: Option<Tls>) -> Result<Self, InvalidSettings> {
+        let text = trim(text);
+        let mut url = redis::parse_redis_url(text).ok_or_else(invalid_url)?;
+        if url.has_host() && login::is_ambiguous(text) {
+            return Err(InvalidSettings::new(NAME, login::AMBIGUOUS));
+        }
+
         let is_tls = matches!(url.scheme(), "rediss" | "valkeys");
         if let Some((name, _)) = url
             .query_pairs()

@@ -34,6 +34,7 @@ use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
 use health_core::integration::lock;
+use health_core::integration::text::trim;
 use health_lag::{
     Expected, FollowerReading, LagSource, Position, Readings, Sample, SourceError, query_leader,
 };
@@ -150,7 +151,7 @@ impl RedisReplica {
     /// `name` is the follower's name in messages and metrics.
     pub fn new(name: impl Into<String>, replica: impl Into<ConnectionSource>) -> Self {
         Self {
-            name: name.into(),
+            name: trim(&name.into()).to_owned(),
             replica: replica.into(),
             primary: None,
             closed_at: Mutex::default(),

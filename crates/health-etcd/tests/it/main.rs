@@ -23,6 +23,7 @@ mod adapters;
 mod check;
 mod conformance;
 mod failover;
+mod input;
 mod proxy;
 mod roles;
 mod store;

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 
 use health_checks::InvalidSettings;
 use health_checks::server::describe_parameter;
-use health_checks::tls::Tls;
 use health_checks::tls::rustls::RootCertStore;
-use mysql_async::{Opts, OptsBuilder, SslOpts, UrlError};
+use health_checks::tls::{Tls, system_certificates};
+use health_core::integration::text::trim;
+use health_core::integration::{login, pem};
+use mysql_async::{Opts, SslOpts, UrlError};
 use url::Url;
 
 use crate::NAME;
@@ -45,17 +47,45 @@ pub(super) enum Mode {
 
 #[derive(Default)]
 #[cfg_attr(not(any(feature = "aws-lc-rs", feature = "ring")), allow(dead_code))]
-struct TlsSettings {
+struct TlsParameters {
     mode: Option<Mode>,
     root: Option<PathBuf>,
     certificate: Option<PathBuf>,
     key: Option<PathBuf>,
 }
 
+/// The TLS that a URL demands.
+pub(super) struct TlsSettings {
+    pub(super) mode: Mode,
+    parameters: TlsParameters,
+}
+
+impl TlsSettings {
+    /// Reads the files. They may have been renewed since the last connection.
+    pub(super) fn ssl_opts(&self) -> Result<Option<SslOpts>, InvalidSettings> {
+        (self.mode != Mode::Disabled)
+            .then(|| self.parameters.ssl_opts(self.mode))
+            .transpose()
+    }
+}
+
 /// Parses a URL, and validates the files that it names. Errors quote no value, because any may be a
 /// password.
-pub(super) fn parse(url: &str) -> Result<(Opts, Mode), InvalidSettings> {
-    let mut url = Url::parse(url).map_err(|_| malformed())?;
+pub(super) fn parse(text: &str) -> Result<(Opts, TlsSettings), InvalidSettings> {
+    let text = trim(text);
+    let url = Url::parse(text).map_err(|_| malformed())?;
+    let is_outside_query =
+        url.path().contains('@') || url.fragment().is_some_and(|text| text.contains('@'));
+
+    // A query that is part of a password has an unknown parameter, which the error must not name.
+    let parsed = parse_url(url);
+    if login::is_ambiguous(text) && (is_outside_query || parsed.is_err()) {
+        return Err(invalid(login::AMBIGUOUS));
+    }
+    parsed
+}
+
+fn parse_url(mut url: Url) -> Result<(Opts, TlsSettings), InvalidSettings> {
     let tls = take_parameters(&mut url)?;
     let opts = Opts::from_url(url.as_str()).map_err(|error| match error {
         UrlError::UnknownParameter { param }
@@ -73,21 +103,23 @@ pub(super) fn parse(url: &str) -> Result<(Opts, Mode), InvalidSettings> {
         None if tls.root.is_some() => Mode::VerifyCa,
         None => Mode::Preferred,
     };
-    let ssl_opts = (mode != Mode::Disabled)
-        .then(|| tls.ssl_opts(mode))
-        .transpose()?;
-    Ok((OptsBuilder::from_opts(opts).ssl_opts(ssl_opts).into(), mode))
+    let tls = TlsSettings {
+        mode,
+        parameters: tls,
+    };
+    tls.ssl_opts()?;
+    Ok((opts, tls))
 }
 
 /// Leaves only the parameters for `mysql_async` in `url`.
-fn take_parameters(url: &mut Url) -> Result<TlsSettings, InvalidSettings> {
+fn take_parameters(url: &mut Url) -> Result<TlsParameters, InvalidSettings> {
     let parameters: Vec<_> = url.query_pairs().into_owned().collect();
     let mut for_client = url.query_pairs_mut();
     // Otherwise the client moves to a local socket with the path that the server reports, which has
     // no TLS.
     for_client.clear().append_pair("prefer_socket", "false");
 
-    let mut tls = TlsSettings::default();
+    let mut tls = TlsParameters::default();
     let mut requires_ssl = false;
     let mut verification = Mode::VerifyIdentity;
     let mut needs_root = false;
@@ -154,19 +186,20 @@ fn parse_mode(name: &str, key: &str, word: &str) -> Result<Mode, InvalidSettings
     })
 }
 
-impl TlsSettings {
-    fn ssl_opts(self, mode: Mode) -> Result<SslOpts, InvalidSettings> {
+impl TlsParameters {
+    fn ssl_opts(&self, mode: Mode) -> Result<SslOpts, InvalidSettings> {
         let opts = self.with_identity()?;
-        let Some(root) = self.root else {
+        let Some(root) = &self.root else {
             if mode < Mode::VerifyCa {
                 return Ok(opts.with_danger_accept_invalid_certs(true));
             }
             // Anyone can get a certificate from a public authority, so only the host name proves
             // something.
-            return Ok(with_system_roots(opts));
+            return with_system_roots(opts);
         };
 
-        Tls::with_roots_pem(read("ssl-ca", &root)?)?;
+        let root = read("ssl-ca", root)?;
+        Tls::with_roots_pem(&root)?;
         let is_any_host = mode != Mode::VerifyIdentity;
         Ok(opts
             .with_root_certs(vec![root.into()])
@@ -181,12 +214,11 @@ impl TlsSettings {
             return Ok(SslOpts::default());
         };
         let key = self.key.as_ref().unwrap_or(certificate);
-        health_checks::tls::ClientCertificate::from_pem(
-            read("ssl-cert", certificate)?,
-            read("ssl-key", key)?,
-        )?;
-        let identity =
-            mysql_async::ClientIdentity::new(certificate.clone().into(), key.clone().into());
+        let certificate = read("ssl-cert", certificate)?;
+        let key = read("ssl-key", key)?;
+        health_checks::tls::ClientCertificate::from_pem(&certificate, &key)?;
+
+        let identity = mysql_async::ClientIdentity::new(certificate.into(), key.into());
         Ok(SslOpts::default().with_client_identity(Some(identity)))
     }
 
@@ -199,16 +231,20 @@ impl TlsSettings {
 }
 
 /// On a system without roots, those that `mysql_async` has built in remain.
-fn with_system_roots(opts: SslOpts) -> SslOpts {
-    let mut roots = rustls_native_certs::load_native_certs().certs;
+fn with_system_roots(opts: SslOpts) -> Result<SslOpts, InvalidSettings> {
+    let mut roots = system_certificates()?.to_vec();
     // The client fails on a root that rustls cannot parse.
     roots.retain(|root| RootCertStore::empty().add(root.clone()).is_ok());
-    opts.with_disable_built_in_roots(!roots.is_empty())
-        .with_root_certs(roots.iter().map(|root| root.to_vec().into()).collect())
+    Ok(opts
+        .with_disable_built_in_roots(!roots.is_empty())
+        .with_root_certs(roots.iter().map(|root| root.to_vec().into()).collect()))
 }
 
+/// Reads a PEM file in the form in which the client finds all of its sections.
 fn read(parameter: &str, path: &Path) -> Result<Vec<u8>, InvalidSettings> {
-    fs::read(path).map_err(|error| invalid(format!("cannot read {parameter}: {error}")))
+    let file =
+        fs::read(path).map_err(|error| invalid(format!("cannot read {parameter}: {error}")))?;
+    Ok(pem::normalize(&file).into_bytes())
 }
 
 fn invalid(problem: impl Into<String>) -> InvalidSettings {
@@ -229,7 +265,8 @@ mod tests {
     fn a_refused_parameter_is_named() {
         for name in ["ssl-crl", "pool_min", "tls"] {
             let text = parse(&format!("mysql://db?{name}=swordfish"))
-                .unwrap_err()
+                .err()
+                .unwrap()
                 .to_string();
             assert!(
                 text.contains(&format!("`{name}`")) && !text.contains("swordfish"),
@@ -274,7 +311,7 @@ mod tests {
             ("ssl-ca=/missing", None),
         ] {
             let parsed = parse(&format!("mysql://alice@db/shop?{query}")).ok();
-            assert_eq!(parsed.map(|(_, mode)| mode), expected, "{query}");
+            assert_eq!(parsed.map(|(_, tls)| tls.mode), expected, "{query}");
         }
     }
 }

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::server;
 use health_core::integration::lock;
+use health_core::integration::text::trim;
 use health_lag::{
     Expected, FollowerReading, LagSource, Readings, Sample, SourceError, query_leader,
 };
@@ -90,7 +91,7 @@ impl MysqlHeartbeat {
         table: &str,
     ) -> Result<Self, InvalidSettings> {
         Ok(Self {
-            name: name.into(),
+            name: trim(&name.into()).to_owned(),
             replica: replica.into(),
             primary: Primary::new(primary.into()),
             table: HeartbeatTable::new(table)?,

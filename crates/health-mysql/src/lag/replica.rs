@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_core::BoxError;
 use health_core::integration::lock;
+use health_core::integration::text::trim;
 use health_lag::{Expected, LagSource, Readings, Sample, SourceError, query_leader};
 
 use super::heartbeat_table::HeartbeatTable;
@@ -73,7 +74,7 @@ impl MysqlReplica {
     /// of a [heartbeat](Self::heartbeat).
     pub fn new(name: impl Into<String>, replica: impl Into<ConnectionSource>) -> Self {
         Self {
-            name: name.into(),
+            name: trim(&name.into()).to_owned(),
             replica: replica.into(),
             primary: None,
             is_multi_primary: false,

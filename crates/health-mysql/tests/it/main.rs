@@ -15,6 +15,7 @@ mod check;
 mod conformance;
 mod custom;
 mod failover;
+mod input;
 mod lag;
 mod locks;
 mod pools;

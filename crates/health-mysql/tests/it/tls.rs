@@ -2,14 +2,17 @@
 
 use std::fs;
 
+use health_core::CheckState;
 use health_lag::LagSource as _;
 use health_mysql::lag::MysqlReplica;
 use health_mysql::{ConnectionSource, MysqlCheck};
 use health_testkit::assertions::assert_failed_with;
 use health_testkit::authority::Authority;
-use health_testkit::harness::result;
+use health_testkit::harness::{Monitored, result};
+use health_testkit::input::{assert_hides_key, marked, padded};
 use health_testkit::mysql;
 use health_testkit::server::PASSWORD;
+use mysql_async::{ClientIdentity, Opts, OptsBuilder, SslOpts};
 
 use crate::lag::run;
 
@@ -111,6 +114,66 @@ async fn a_server_that_refuses_plain_text() {
         assert!(polled.contains(words), "{url}: {polled}");
     }
 
+    mysql::end(server);
+}
+
+#[tokio::test]
+async fn the_files_and_the_url_are_read_as_people_save_them() {
+    let authority = Authority::new();
+    let server = mysql::start_with_tls(authority.issue("localhost", 60), &authority.root);
+    let mut admin = mysql::admin(server.port).await;
+    let create = format!("CREATE USER holder IDENTIFIED BY '{PASSWORD}' REQUIRE X509");
+    run(&mut admin, &create).await;
+    admin.disconnect().await.unwrap();
+
+    let holder = authority.issue("holder", 60);
+    let bundle = authority.root + &Authority::named("Another Root").root;
+    let url = format!(
+        "mysql://holder:{PASSWORD}@localhost:{0}?ssl-ca={1}/ca&ssl-cert={1}/cert&ssl-key={1}/key",
+        server.port,
+        server.directory().display()
+    );
+    let write = |name, content: &[u8]| fs::write(server.directory().join(name), content).unwrap();
+    for (form, url) in padded(&url).iter().enumerate() {
+        for (name, pem) in [
+            ("ca", &bundle),
+            ("cert", &holder.certificate),
+            ("key", &holder.key),
+        ] {
+            write(name, marked(pem).get(form).unwrap());
+        }
+        let state = result(MysqlCheck::connect(url).unwrap()).await;
+        assert!(state.is_healthy(), "{url:?}: {state:?}");
+    }
+
+    // A renewal damages the key, and the next one repairs it.
+    let check = MysqlCheck::connect(&url).unwrap();
+    write("key", holder.key.replace('\n', r"\n").as_bytes());
+    let monitored = Monitored::start(check);
+    let state = monitored.run_now().await;
+    assert_hides_key(&format!("{state:?}"), &holder.key);
+    assert_failed_with(&state, "cannot read the client key");
+
+    write("key", holder.key.as_bytes());
+    monitored.run_until("a pass", CheckState::is_healthy).await;
+    monitored.stop().await;
+    mysql::end(server);
+}
+
+#[tokio::test]
+async fn the_key_that_the_client_of_the_service_cannot_parse_is_not_shown() {
+    let authority = Authority::new();
+    let server = mysql::start_with_tls(authority.issue("localhost", 60), &authority.root);
+    let holder = authority.issue("holder", 60);
+    let key = holder.key.replace('\n', r"\n").into_bytes();
+    let identity = ClientIdentity::new(holder.certificate.into_bytes().into(), key.into());
+    let opts = OptsBuilder::default()
+        .tcp_port(server.port)
+        .ssl_opts(SslOpts::default().with_client_identity(Some(identity)));
+
+    let state = result(MysqlCheck::new(Opts::from(opts))).await;
+    assert_failed_with(&state, "no TLS connection");
+    assert_hides_key(&format!("{state:?}"), &holder.key);
     mysql::end(server);
 }
 

@@ -16,6 +16,7 @@ use health_testkit::server::Server;
 mod adapters;
 mod check;
 mod conformance;
+mod input;
 mod jetstream;
 mod tls;
 

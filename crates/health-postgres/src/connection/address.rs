@@ -8,6 +8,8 @@ use std::fs;
 use health_checks::InvalidSettings;
 use health_checks::server::describe_parameter;
 use health_checks::tls::{ClientCertificate, Tls};
+use health_core::integration::login;
+use health_core::integration::text::trim;
 use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
 use tokio_postgres::config::SslNegotiation;
@@ -123,14 +125,31 @@ pub(super) fn parse(
     address: &str,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<(Config, TlsSettings, Role), InvalidSettings> {
-    let parameters = match address.split_once("://") {
-        Some(("postgres" | "postgresql", rest)) => split_url(rest),
-        _ => split_keywords(address),
+    let Some(("postgres" | "postgresql", url)) = trim(address).split_once("://") else {
+        return configure(split_keywords(address).ok_or_else(malformed)?, variable);
     };
-    let parameters = parameters.ok_or_else(malformed)?;
+
+    let configured = configure(split_url(url).ok_or_else(malformed)?, variable);
+    match url.split_once('?') {
+        // The parameter that the error names may be a part of the password.
+        Some((_, query)) if query.contains('@') => configured.map_err(|_| malformed()),
+        _ => configured,
+    }
+}
+
+fn configure(
+    parameters: Vec<Parameter>,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<(Config, TlsSettings, Role), InvalidSettings> {
     let defaults = VARIABLES.iter().filter_map(|(variable_name, name)| {
-        let value = variable(variable_name).filter(|value| !value.is_empty())?;
-        Some(((*name).to_owned(), value))
+        let value = variable(variable_name)?;
+        // White space may be part of a password.
+        let value = if *name == "password" {
+            &value
+        } else {
+            trim(&value)
+        };
+        (!value.is_empty()).then(|| ((*name).to_owned(), value.to_owned()))
     });
 
     let (tls, mut for_client) = partition(defaults.chain(parameters))?;
@@ -290,6 +309,9 @@ fn split_url(url: &str) -> Option<Vec<Parameter>> {
     let after_password = url.split('/').next()?.find('@').unwrap_or(0);
     let (url, query) = split_after(url, after_password, '?')?;
     let (authority, database) = split_after(url, url.find('@').unwrap_or(0), '/')?;
+    if database.contains('@') && login::is_ambiguous(url) {
+        return None;
+    }
     let (login, servers) = authority.rsplit_once('@').unwrap_or(("", authority));
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
 
@@ -337,7 +359,7 @@ fn split_after(text: &str, start: usize, separator: char) -> Option<(&str, &str)
 /// Parses `name=value name = 'a value'`. A backslash escapes the next character.
 fn split_keywords(mut rest: &str) -> Option<Vec<Parameter>> {
     let mut parameters = Vec::new();
-    while !rest.trim().is_empty() {
+    while !trim(rest).is_empty() {
         let (name, after) = rest.split_once('=')?;
         let after = after.trim_start();
         let quoted = after.strip_prefix('\'');
@@ -352,7 +374,7 @@ fn split_keywords(mut rest: &str) -> Option<Vec<Parameter>> {
             }
         }
 
-        parameters.push((name.trim().to_owned(), value));
+        parameters.push((trim(name).to_owned(), value));
         rest = characters.as_str();
     }
     Some(parameters)
@@ -373,7 +395,7 @@ fn malformed() -> InvalidSettings {
     invalid(
         "cannot use the address: it is malformed; \
          expected postgres://user:password@host:port/database, or host=… user=… dbname=…; \
-         in a URL, write special characters of a password as %XX",
+         in a URL, write special characters of a password as %XX, and any other `@` as %40",
     )
 }
 
@@ -459,7 +481,7 @@ mod tests {
     #[test]
     fn parameters_override_the_url_which_overrides_the_environment() {
         let variable = |name: &str| match name {
-            "PGHOST" => Some("env".to_owned()),
+            "PGHOST" => Some("env\n".to_owned()),
             "PGPORT" => Some("7".to_owned()),
             _ => None,
         };
@@ -477,7 +499,7 @@ mod tests {
             ("postgres://[::1]:1,db", "host=::1,db port=1,5432"),
             ("postgres://%2Frun:1", "host=/run port=1"),
             (
-                "postgres://a:b@c@db/d@e",
+                "postgres://a:b@c@db/d%40e",
                 "host=db port=7 user=a password=b@c dbname=d@e",
             ),
             ("postgres://a:b/c@db", "host=db port=7 user=a password=b/c"),

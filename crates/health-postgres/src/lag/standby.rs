@@ -8,6 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidSettings;
+use health_core::integration::text::trim;
 use health_lag::{Expected, FollowerReading, LagSource, Readings, SourceError, query_leader};
 use tokio::time::sleep;
 
@@ -79,7 +80,7 @@ impl PostgresStandby {
     /// `name` is the follower's name in messages and metrics.
     pub fn new(name: impl Into<String>, source: impl Into<ConnectionSource>) -> Self {
         Self {
-            name: name.into(),
+            name: trim(&name.into()).to_owned(),
             source: source.into(),
             primary: None,
             first_position: OnceLock::new(),

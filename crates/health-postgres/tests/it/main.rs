@@ -16,6 +16,7 @@ mod check;
 mod conformance;
 mod connection;
 mod failover;
+mod input;
 mod lag;
 mod locks;
 mod logins;

@@ -18,6 +18,7 @@ mod cluster;
 mod conformance;
 mod connection;
 mod failover;
+mod input;
 mod lag;
 mod tls;
 mod traffic;
