@@ -4,6 +4,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use health_core::integration::text::trim;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::sleep;
@@ -13,6 +14,7 @@ const BACKLOG: u32 = 128;
 
 /// Binds `address`. `[::]` accepts IPv4 too, and falls back to `0.0.0.0` on a host without IPv6.
 pub(crate) async fn bind(address: &str) -> io::Result<TcpListener> {
+    let address = trim(address);
     let any = match address.parse::<SocketAddr>() {
         Ok(any) if any.ip() == Ipv6Addr::UNSPECIFIED => any,
         _ => return TcpListener::bind(address).await,

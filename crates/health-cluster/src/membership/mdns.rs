@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use health_core::integration::debug_as_sentence;
+use health_core::integration::text::trim;
 use health_core::{BoxError, Health};
 use mdns_sd::{Receiver, ServiceDaemon, ServiceEvent, ServiceInfo};
 use thiserror::Error;
@@ -53,6 +54,7 @@ impl Mdns {
     /// Fails if `service` is not 1 to 15 letters, digits and hyphens, or if the responder cannot
     /// start.
     pub fn announce(health: &Health, service: &str) -> Result<Self, MdnsError> {
+        let service = trim(service);
         Self::start(health, service).map_err(|error| MdnsError {
             service: service.to_owned(),
             error,

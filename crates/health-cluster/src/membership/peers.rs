@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::integration::catch_panic;
+use health_core::integration::text::trim;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
@@ -107,7 +108,9 @@ async fn receive(stream: &mut TlsStream<TcpStream>, sender: &MemberId) -> io::Re
 
 /// The address at which other members can reach a listener that is bound to `bound`.
 pub(crate) fn default_address(bound: SocketAddr) -> SocketAddr {
-    let pod = std::env::var("POD_IP").ok().and_then(|ip| ip.parse().ok());
+    let pod = std::env::var("POD_IP")
+        .ok()
+        .and_then(|ip| trim(&ip).parse().ok());
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
     let usable =
         interfaces.filter(|interface| !interface.is_loopback() && !interface.is_link_local());

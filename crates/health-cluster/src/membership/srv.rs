@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use health_core::BoxError;
+use health_core::integration::login;
+use health_core::integration::text::trim;
 use hickory_resolver::{TokioResolver, net::NetError, proto::rr::RData};
 
 use crate::membership::discovery::Discovery;
@@ -30,7 +32,7 @@ impl DnsSrv {
     /// Creates a source that looks up the SRV records of `domain`. Pass it to
     /// [`Cluster::expect_members`](crate::Cluster::expect_members).
     pub fn new(domain: impl Into<String>) -> Self {
-        Self(domain.into())
+        Self(login::mask(trim(&domain.into())))
     }
 }
 
