@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use health_core::integration::login;
+use health_core::integration::text::trim;
 use reqwest::Url;
 
 /// Used if a URL has no path and no query. `/` belongs to the application, which may answer 200
@@ -31,6 +33,7 @@ impl FromStr for ProbeTarget {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let text = trim(text);
         let (url, transport) = match text.split_once(':').unwrap_or_default() {
             #[cfg(unix)]
             ("unix", rest) => {
@@ -78,6 +81,9 @@ fn parse_url(text: &str) -> Result<Url, String> {
     let url = Url::parse(text).map_err(|error| format!("invalid target: {error}"))?;
     if url.authority().contains('@') {
         return Err("credentials in a URL are not sent; use --token-file or --header".into());
+    }
+    if login::is_ambiguous(text) {
+        return Err("invalid target: it may have credentials, which are not sent; use --token-file or --header, or write an `@` in the path as %40".into());
     }
     Ok(url)
 }

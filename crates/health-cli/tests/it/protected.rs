@@ -4,10 +4,13 @@ use std::io::Write as _;
 use std::process::Command;
 use std::sync::Arc;
 
+use health_cluster::{Cluster, MemoryStore};
 use health_core::Health;
+use health_http::admin::AdminServer;
 use health_http::{HealthServer, Token};
 use health_testkit::authority::{Authority, Identity};
 use health_testkit::harness::until;
+use health_testkit::input::{marked, padded};
 use health_testkit::raw;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::net::{TcpListener, TcpStream};
@@ -239,4 +242,94 @@ fn unusable_credentials_are_refused_without_being_shown() {
                 .contains("hunter2")
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn targets_and_files_are_read_as_people_save_them() {
+    let node = Health::new();
+    node.start().unwrap();
+    let server = HealthServer::builder(&node)
+        .service(|service| service.require_token(Token::new(TOKEN).unwrap()));
+    let server = server.bind("127.0.0.1:0").unwrap().serve().unwrap();
+    let authority = Authority::new();
+    let backend = server.local_addr().tcp().unwrap().port();
+    let port = tls_proxy(&authority.issue("localhost", 60), "http/1.1", backend).await;
+    let (token_file, token) = file_option("--token-file", "");
+    let (ca_file, ca) = file_option("--ca-file", "");
+
+    let bundles = marked(&(authority.root + &Authority::named("Other").root));
+    let tokens = marked(&format!("{TOKEN}\r\n"));
+    let targets = padded(&format!("https://localhost:{port}"));
+    for ((bundle, content), target) in bundles.iter().zip(tokens).zip(&targets) {
+        std::fs::write(&ca_file, bundle).unwrap();
+        std::fs::write(&token_file, content).unwrap();
+        let (code, line) = probe(&[target, &token, &ca]);
+        assert_eq!(code, 0, "{line}");
+    }
+
+    std::fs::write(&token_file, format!("\u{feff}{TOKEN}0")).unwrap();
+    let [target, ..] = &targets;
+    assert_eq!(probe(&[target, &token, &ca]).0, 1);
+}
+
+#[test]
+fn a_secret_in_the_wrong_place_is_refused_without_being_shown() {
+    for arguments in [
+        &["probe", "http://ann.localhost:/hunter2@localhost"][..],
+        &["probe", "http://ann:tuna@hunter2/tuna@localhost"],
+        &["probe", "http://localhost:1/", "--token-file=hunter2"],
+    ] {
+        let output = health(arguments);
+        assert_eq!(output.status.code(), Some(2), "{arguments:?}");
+        assert!(!format!("{output:?}").contains("hunter2"), "{output:?}");
+    }
+
+    let port = raw::serve_text("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n");
+    for path in ["users/@me", "?email=a@b"] {
+        assert_eq!(probe(&[&format!("http://localhost:{port}/{path}")]).0, 0);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_document_is_read_as_people_save_it() {
+    let node = Health::builder().node_id("a").build();
+    node.start().unwrap();
+    let cluster = Cluster::join(&node, MemoryStore::new()).await.unwrap();
+    let validate = |_: &String| Ok::<_, String>(());
+    cluster.register_config("word", validate).await.unwrap();
+    until("a leader", || cluster.state().leader.is_some());
+
+    let (operators, _) = file_option("", &format!("ann admin {TOKEN}"));
+    let server = AdminServer::new(&node, &*operators)
+        .serve("127.0.0.1:0")
+        .unwrap();
+    let url = format!("http://{}", server.local_addr());
+    let (_token_file, token) = file_option("--token-file", TOKEN);
+    let (document, _) = file_option("", "");
+    let set = |content: &[u8]| {
+        std::fs::write(&document, content).unwrap();
+        health(&[
+            "config",
+            "set",
+            &url,
+            "word",
+            document.to_str().unwrap(),
+            &token,
+        ])
+    };
+
+    for (form, word) in ["Zoë", "Chloë", "Noël"].into_iter().enumerate() {
+        let output = set(marked(&format!("\"{word}\"\r\n")).get(form).unwrap());
+        assert!(output.status.success(), "{output:?}");
+
+        let output = health(&["config", "get", &url, "word", &token]);
+        assert!(
+            String::from_utf8_lossy(&output.stdout).contains(word),
+            "{output:?}"
+        );
+    }
+    assert_eq!(set(b"\"Zo\xeb\"").status.code(), Some(2));
+
+    let output = health(&["maintenance", "off", &url, "--member", "a\n", &token]);
+    assert!(output.status.success(), "{output:?}");
 }
