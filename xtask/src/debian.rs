@@ -50,9 +50,13 @@ pub(crate) const BUILD: &[&Need] = &[
 pub(crate) const RECIPES: &[&Need] = &[
     &CPP,
     &need("make", "make --version"),
-    &need("pkg-config", "pkg-config --version"),
-    &need("libssl-dev", "ls /usr/include/openssl/ssl.h"),
+    &PKG_CONFIG,
+    &OPENSSL_HEADERS,
 ];
+
+/// For a crate that links OpenSSL.
+pub(crate) const PKG_CONFIG: Need = need("pkg-config", "pkg-config --version");
+pub(crate) const OPENSSL_HEADERS: Need = need("libssl-dev", "ls /usr/include/openssl/ssl.h");
 
 /// The PostgreSQL server.
 pub(crate) const POSTGRES: Need = need("postgresql", "ls /usr/lib/postgresql/*/bin/postgres");

@@ -4,6 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use health_core::integration::duration::parse_flag;
+use health_core::integration::text::trim;
 use lexopt::prelude::*;
 
 use crate::admin::{AdminOptions, AdminRequest};
@@ -93,7 +94,7 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
             Long("timeout") => client.timeout = Some(duration(&mut parser)?),
             Long("wait") => wait = Some(duration(&mut parser)?),
             Long("json") => admin.json = true,
-            Long("member") => admin.set("member", parser.value()?.string()?),
+            Long("member") => admin.set("member", trim(&parser.value()?.string()?)),
             Long("reason") => admin.set("reason", parser.value()?.string()?),
             Long("for") => admin.set("for_ms", milliseconds(&mut parser)?),
             Long("force") => admin.set("force", true),

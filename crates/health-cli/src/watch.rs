@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt as _};
 use health_checks::http::client::BufferedResponse;
+use health_core::integration::text::trim;
 use reqwest::Url;
 use terminal_size::{Height, Width, terminal_size_of};
 #[cfg(unix)]
@@ -44,7 +45,7 @@ pub(crate) struct WatchedNode {
 impl WatchedNode {
     pub(crate) fn new(text: &str, client: Client) -> Result<Self, String> {
         let target = text.parse()?;
-        let text = text.split('?').next().unwrap_or_default();
+        let text = trim(text).split('?').next().unwrap_or_default();
         let label = text.strip_prefix("http://").unwrap_or(text).to_owned();
         Ok(Self {
             label,

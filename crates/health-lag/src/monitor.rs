@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use health_core::integration::lock;
+use health_core::integration::text::trim;
 use tokio::sync::broadcast::Receiver;
 
 use crate::alert::Alert;
@@ -129,7 +130,10 @@ impl LagMonitor {
     /// Returns the follower with this name, or `None` if it is not registered. Use it to get a
     /// handle on a polled follower, for example to [wait for a write](Follower::wait_for).
     pub fn follower(&self, name: &str) -> Option<Follower> {
-        let entry = lock(&self.shared.registry).followers.get(name).cloned();
+        let entry = lock(&self.shared.registry)
+            .followers
+            .get(trim(name))
+            .cloned();
         entry.map(|entry| self.handle(entry))
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use health_core::integration::Redaction;
+use health_core::integration::text::trim;
 
 use crate::error::LagError;
 
@@ -11,6 +12,7 @@ const MAX_NAME: usize = 60;
 
 /// Checks the name of a follower or leader.
 pub(crate) fn validate_name(name: &str, redaction: &Redaction) -> Result<Arc<str>, LagError> {
+    let name = trim(name);
     if name.is_empty() || name.len() > MAX_NAME || !name.chars().all(is_allowed) {
         let start = redaction.text(name).chars().take(MAX_NAME).collect();
         return Err(LagError::Name(start));
@@ -25,7 +27,9 @@ fn is_allowed(character: char) -> bool {
 
 /// The name with allowed characters only, and not too long.
 pub(crate) fn valid_name(name: &str) -> String {
-    let chars = name.chars().map(|c| if is_allowed(c) { c } else { '_' });
+    let chars = trim(name)
+        .chars()
+        .map(|c| if is_allowed(c) { c } else { '_' });
     chars.take(MAX_NAME).collect()
 }
 
@@ -54,6 +58,7 @@ mod tests {
         for (name, expected) in [
             ("10.0.0.7:6379", "10.0.0.7:6379"),
             ("[::1]:6379", "_::1_:6379"),
+            ("standby\n", "standby"),
             ("my standby", "my_standby"),
             ("é", "_"),
             (&"x".repeat(99), &"x".repeat(60)),

@@ -26,6 +26,7 @@ pub mod conformance;
 #[cfg(feature = "faults")]
 pub mod faults;
 pub mod harness;
+pub mod input;
 #[cfg(feature = "lag")]
 pub mod lag;
 pub mod log;

@@ -159,3 +159,21 @@ async fn nats_options_need_a_provider_and_send_no_password_without_one() {
     assert_run_unhealthy(NatsCheck::connect(&url).unwrap(), "").await;
     assert!(has_received_password());
 }
+
+/// Our channel cannot use these options, and would send the login in plain text.
+#[test]
+fn the_openssl_options_of_etcd_are_refused_at_startup() {
+    use etcd_client::OpenSslClientConfig;
+    use health_etcd::ConnectionSource;
+
+    for scheme in ["http://", ""] {
+        let endpoint = format!("{scheme}root:hunter2@127.0.0.1:2379");
+        let refused = ConnectionSource::connect_with(&endpoint, |options| {
+            options.with_openssl_tls(OpenSslClientConfig::default())
+        });
+        let error = refused.unwrap_err().to_string();
+        assert!(error.contains("`with_openssl_tls`") && !error.contains("hunter2"), "{error}");
+
+        ConnectionSource::connect_with(&endpoint, |options| options).unwrap();
+    }
+}

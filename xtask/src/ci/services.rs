@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use anyhow::{Result, ensure};
 use xshell::{Shell, cmd};
 
+use crate::debian;
 use crate::workspace::{self, Package};
 
 /// A service with tests of its own clients and of ours.
@@ -59,6 +60,10 @@ const CLIENTS: &[&str] = &[
 ];
 
 pub(super) fn run(sh: &Shell) -> Result<()> {
+    // The service has an etcd client with OpenSSL.
+    debian::ensure(sh, debian::BUILD)?;
+    debian::ensure(sh, &[&debian::PKG_CONFIG, &debian::OPENSSL_HEADERS])?;
+
     let workspace = workspace::load(sh)?;
     for (own, named, may_change) in SERVICES {
         let both = format!(

@@ -1,6 +1,6 @@
 //! Replaces credentials of known shapes by `***`: the user info of URLs, the values of secret keys
-//! in `KEY=value` and in JSON, the `key` parameter of a URL, and headers with credentials. Prose is
-//! left alone. One pass, linear in the input.
+//! in `KEY=value` and in JSON, the `key` parameter of a URL, headers with credentials, and private
+//! keys in PEM. Prose is left alone. Linear in the input.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -50,6 +50,10 @@ const SCHEMES: [&str; 7] = [
 ];
 /// How many bytes of a password with spaces are searched for its end.
 const MAX_PASSWORD: usize = 128;
+/// The end of the line that begins a private key in PEM.
+const KEY_LABEL: &str = "PRIVATE KEY-----";
+/// `PRIVATE KEY` as rustls quotes it in an error about PEM, which clients pass on.
+const KEY_LABEL_BYTES: &str = "80, 82, 73, 86, 65, 84, 69, 32, 75, 69, 89";
 
 /// Removes credentials from text, as far as they can be recognized.
 ///
@@ -97,6 +101,13 @@ impl Redaction {
 
     /// `text` without credentials; borrowed when there were none.
     pub fn text<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        match before_private_key(text) {
+            Some(before) => format!("{}{MASK}", self.mask_values(before)).into(),
+            None => self.mask_values(text),
+        }
+    }
+
+    fn mask_values<'a>(&self, text: &'a str) -> Cow<'a, str> {
         let mut out = Masked {
             text,
             copied: 0,
@@ -164,6 +175,16 @@ impl Redaction {
         let key = key.to_ascii_lowercase();
         key.ends_with("api-key") || key.starts_with("x-") && self.is_secret_number(&key)
     }
+}
+
+/// The text before the first private key, if there is one. A damaged key has no certain end.
+fn before_private_key(text: &str) -> Option<&str> {
+    let as_text = text.split_once(KEY_LABEL).map(|(before, _)| before);
+    let as_bytes = as_text.unwrap_or(text).split_once(KEY_LABEL_BYTES);
+    let Some((before, _)) = as_bytes else {
+        return as_text;
+    };
+    Some(before.rsplit_once('[').map_or(before, |(before, _)| before))
 }
 
 /// Whether `text` ends with the `key` parameter of a URL's query. Elsewhere that word is prose, as
@@ -545,6 +566,24 @@ mod tests {
                 let redacted = redaction.text(&text);
                 prop_assert!(!redacted.contains(&secret), "{} -> {}", text, redacted);
             }
+        }
+    }
+
+    #[test]
+    fn a_private_key_is_masked_as_text_and_as_bytes() {
+        let key = r"-----BEGIN EC PRIVATE KEY-----\nMHcCAQEE";
+        for (text, expected) in [
+            (format!("no file {key}"), "no file -----BEGIN EC ***"),
+            (
+                format!("pw=a start: {:?}", key.as_bytes()),
+                "pw=*** start: ***",
+            ),
+            (
+                "no PRIVATE KEY in [80, 82]".into(),
+                "no PRIVATE KEY in [80, 82]",
+            ),
+        ] {
+            assert_eq!(Redaction::default().text(&text), expected);
         }
     }
 }

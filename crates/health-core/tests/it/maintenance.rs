@@ -59,3 +59,16 @@ async fn the_file_and_the_call_are_independent() {
     health.end_maintenance();
     assert!(health.verdict(Probe::Ready).passing);
 }
+
+#[tokio::test]
+async fn the_reason_in_the_file_is_not_garbled_by_its_encoding() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let [utf8, utf16, _] = health_testkit::input::marked("new disk\r\n");
+    for (content, expected) in [(utf8, "maintenance: new disk"), (utf16, "is not UTF-8")] {
+        std::fs::write(&file, content).unwrap();
+        let health = Health::builder().maintenance_file(file.path()).build();
+        health.start().unwrap();
+        let message = health.verdict(Probe::Ready).message.to_string();
+        assert!(message.ends_with(expected), "{message}");
+    }
+}
