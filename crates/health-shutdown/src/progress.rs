@@ -8,7 +8,7 @@ use health_core::integration::{Redaction, lock};
 use tokio::task;
 
 use crate::clock;
-use crate::report::{Cause, Reason, ShutdownReport, StepReport, StepResult};
+use crate::report::{Cause, FatalError, Reason, ShutdownReport, StepReport, StepResult};
 
 /// The number of a step, in the order in which the steps were added.
 pub(crate) type StepId = usize;
@@ -65,6 +65,7 @@ impl ShutdownProgress {
     pub(crate) fn public_report(&self) -> ShutdownReport {
         let mut report = self.report();
         report.reason = self.public_reason.clone();
+        report.fatal_error = FatalError::default();
         for step in &mut report.steps {
             // The explanation of an aborted step is ours.
             if step.result != Some(StepResult::Aborted) {

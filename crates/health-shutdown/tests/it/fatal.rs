@@ -1,12 +1,12 @@
-//! `Shutdown::fail` begins a shutdown with exit code 70.
+//! `Shutdown::fail` stops the servers at once, and gives exit code 70.
 
-use health_core::Probe;
 use health_core::integration::extension_json;
-use health_shutdown::Reason;
+use health_core::{Outcome, Probe, ReporterSpec};
+use health_shutdown::{Phase, Reason, Shutdown};
 use tokio::time::sleep;
 
 use crate::critical::{VetoingExtension, policy};
-use crate::journal::{counter, running};
+use crate::journal::{Journal, counter, running};
 use crate::log::{assert_one_line, read_until, subscribe};
 use crate::secs;
 
@@ -39,12 +39,12 @@ async fn a_fatal_error_asks_no_guard_and_is_logged_but_not_served() {
 
 #[tokio::test(start_paused = true)]
 async fn the_first_reason_counts_and_a_later_fatal_error_is_still_logged() {
-    for (first, exit_code) in [("requested", 0), ("worker `ingest`", 70)] {
+    for first in ["requested", "worker `ingest`"] {
         let (_subscriber, lines) = subscribe();
         let (health, shutdown) = running();
         health.attach("guard", VetoingExtension).unwrap();
         let shutdown = shutdown.on_critical_failure(policy()).install().unwrap();
-        if exit_code == 0 {
+        if first == "requested" {
             shutdown.request("a test");
         } else {
             // The guard delays the restart of this worker.
@@ -53,10 +53,89 @@ async fn the_first_reason_counts_and_a_later_fatal_error_is_still_logged() {
             sleep(secs(5)).await;
         }
         shutdown.fail(ERROR);
+        let served = extension_json(&health, "shutdown").unwrap();
+        assert!(!served.to_string().contains("index"), "{served}");
+
         let report = shutdown.run().await;
-        assert_eq!(report.exit_code(), exit_code, "{report}");
+        assert_eq!(
+            (report.exit_code(), report.elapsed),
+            (70, secs(0)),
+            "{report}"
+        );
+        for text in [report.to_string(), serde_json::to_string(&report).unwrap()] {
+            assert!(text.contains(REDACTED), "{text}");
+        }
         assert!(report.reason.to_string().starts_with(first), "{report}");
         let log = read_until(&lines, "the index");
         assert_one_line(&lines_with_the_error(&log), &["ERROR", REDACTED]);
+    }
+}
+
+/// Spawns a server that notes when it is asked to stop.
+fn spawn_server(shutdown: &Shutdown) -> Journal {
+    let journal = Journal::new();
+    let notes = journal.clone();
+    let server = |stop| async move {
+        stop.await;
+        notes.note("server stops");
+    };
+    shutdown.spawn_server("server", server).unwrap();
+    journal
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fatal_error_stops_the_servers_without_waiting_for_the_delay_or_a_step() {
+    let (_health, shutdown) = running();
+    let shutdown = shutdown.drain_delay(secs(8)).install().unwrap();
+    let journal = spawn_server(&shutdown);
+    let deregister = Journal::new().takes("deregister", 3);
+    shutdown.add_step(Phase::Announce, deregister).unwrap();
+
+    shutdown.fail(ERROR);
+    let report = shutdown.run().await;
+    assert_eq!(journal.lines(), ["0.0 server stops"]);
+    assert_eq!((report.exit_code(), report.elapsed), (70, secs(3)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_critical_failure_keeps_the_drain_delay() {
+    let (health, shutdown) = running();
+    let spec = ReporterSpec::new("memory").critical();
+    let memory = health.register_reporter(spec).unwrap();
+    memory.set_healthy();
+    let shutdown = shutdown.on_critical_failure(policy()).install().unwrap();
+
+    memory.report(Outcome::unhealthy("nearly full"));
+    shutdown.announced().await;
+    let journal = spawn_server(&shutdown);
+    assert_eq!(shutdown.run().await.exit_code(), 70);
+    assert_eq!(journal.lines(), ["5.0 server stops"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_that_fails_after_the_stop_request_gives_70_and_one_that_finishes_gives_0() {
+    for (seconds, fails, exit_code, server) in [
+        (2, true, 70, "2.0 server stops"),
+        (2, false, 0, "5.0 server stops"),
+        // `run` has returned by then.
+        (9, true, 70, "5.0 server stops"),
+        (9, false, 0, "5.0 server stops"),
+    ] {
+        let (_health, shutdown) = running();
+        let shutdown = shutdown.install().unwrap();
+        let journal = spawn_server(&shutdown);
+        let batch = async {
+            sleep(secs(seconds)).await;
+            if fails {
+                shutdown.fail(ERROR);
+            } else {
+                shutdown.request("the batch has finished");
+            }
+        };
+
+        shutdown.request("a test");
+        let (report, ()) = tokio::join!(shutdown.run(), batch);
+        assert_eq!(report.exit_code(), exit_code, "{report}");
+        assert_eq!(journal.lines(), [server]);
     }
 }

@@ -1,5 +1,5 @@
 //! The table of platforms in the guide: with its settings, a service flushes its work before
-//! SIGKILL.
+//! SIGKILL. The default drain delay depends on the platform too.
 #![allow(
     clippy::disallowed_methods,
     reason = "a platform waits for a fixed time"
@@ -54,5 +54,26 @@ fn stop_as_in(row: &str) {
     assert!(end.log.contains("still running: http\n"), "{row}: {end:?}");
     for step in ["workers", "queue", "pool"] {
         assert_eq!(end.step(step), "\"done\"", "{row}: {end:?}");
+    }
+}
+
+#[test]
+fn the_default_drain_delay_is_shorter_only_where_sigkill_follows_after_5_s() {
+    let explicit = ["--drain-delay", "4s"];
+    for (variables, flags, expected) in [
+        (&["NOMAD_ALLOC_ID"][..], &[][..], "2s"),
+        (&["FLY_MACHINE_ID"], &[], "2s"),
+        (&["NOMAD_ALLOC_ID"], &explicit, "4s"),
+        (&["FLY_MACHINE_ID", "KUBERNETES_SERVICE_HOST"], &[], "5s"),
+        (&[], &[], "5s"),
+    ] {
+        let mut service = Graceful::start_with(flags, |command| {
+            let values = variables.iter().map(|name| (name, "set"));
+            let path = std::env::var_os("PATH").unwrap();
+            command.env_clear().env("PATH", path).envs(values);
+        });
+        service.wait_until_ready();
+        service.signal("TERM");
+        service.until_logged(&format!("drain_delay={expected}"));
     }
 }
