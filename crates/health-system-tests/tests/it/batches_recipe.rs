@@ -71,10 +71,10 @@ impl Service {
         configure: fn(ShutdownBuilder) -> ShutdownBuilder,
     ) -> Self {
         let database = postgres::start().await;
-        let mut lines = include_str!("../../../../docs/recipes/batches.md").lines();
-        let table = lines.find(|line| line.starts_with("CREATE")).unwrap();
+        let lines = include_str!("../../../../docs/recipes/batches.md").lines();
+        let tables: String = lines.filter(|line| line.starts_with("CREATE")).collect();
         let admin = postgres::admin(database.port).await;
-        admin.batch_execute(table).await.unwrap();
+        admin.batch_execute(&tables).await.unwrap();
 
         let health = Health::new();
         let builder = Shutdown::builder(&health).drain_delay(Duration::ZERO);
@@ -131,6 +131,18 @@ impl Service {
         row.unwrap().get(0)
     }
 
+    /// The events that were set aside, in order.
+    async fn rejected(&self) -> Vec<String> {
+        let admin = postgres::admin(self.database.port).await;
+        let rows = admin
+            .query("SELECT body FROM rejected_events ORDER BY at", &[])
+            .await;
+        let bodies = rows.unwrap().into_iter().map(|row| row.get(0));
+        bodies
+            .map(|body| String::from_utf8(body).unwrap())
+            .collect()
+    }
+
     async fn until_stored(&self, events: i64) {
         let all_stored = async {
             while self.stored().await < events {
@@ -161,7 +173,7 @@ impl Service {
 }
 
 #[tokio::test]
-async fn skipped_events_degrade_the_node_unless_they_are_a_small_share() {
+async fn rejected_events_are_kept_and_degrade_the_node_unless_they_are_a_small_share() {
     let service = Service::start(recipe::start_writer, |builder| builder).await;
     let admin = postgres::admin(service.database.port).await;
 
@@ -184,19 +196,28 @@ async fn skipped_events_degrade_the_node_unless_they_are_a_small_share() {
     let new_constraint = "ALTER TABLE events ADD CHECK (body ? 'customer') NOT VALID";
     let missing_partition = "DROP TABLE events;
         CREATE TABLE events (id text PRIMARY KEY, body jsonb) PARTITION BY HASH (id)";
-    for fault in [new_constraint, missing_partition] {
+    let new_trigger = "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql
+            AS 'BEGIN RAISE EXCEPTION ''no customer''; END';
+        CREATE TRIGGER refuse BEFORE INSERT ON events FOR EACH ROW EXECUTE FUNCTION refuse()";
+    let events: Vec<_> = (100..120).map(|id| format!(r#"{{"id":{id}}}"#)).collect();
+    for fault in [new_constraint, new_trigger, missing_partition] {
+        admin
+            .batch_execute("DELETE FROM rejected_events")
+            .await
+            .unwrap();
         pass(Duration::from_secs(70)).await;
         assert_eq!(service.status_after(0).await, NodeStatus::Healthy);
 
         admin.batch_execute(fault).await.unwrap();
         service.submit_valid(100..120).await;
         assert_eq!(service.status_after(20).await, NodeStatus::Degraded);
+        assert_eq!(service.rejected().await, events);
     }
     postgres::end(service.database);
 }
 
 #[tokio::test]
-async fn an_outage_and_invalid_rows_cost_no_valid_event() {
+async fn an_outage_and_invalid_rows_cost_no_event() {
     let log = Log::up_to(tracing::Level::ERROR);
     let _capture = log.capture();
     let mut service = Service::start(recipe::start_writer, |builder| {
@@ -229,7 +250,8 @@ async fn an_outage_and_invalid_rows_cost_no_valid_event() {
     let (report, ()) = tokio::join!(service.shutdown.run(), restart);
     assert_eq!(report.exit_code(), 0, "{report}");
     assert_eq!(service.stored().await, 70);
-    assert_eq!(log.lines_with("skipped an invalid").len(), invalid.len());
+    assert_eq!(service.rejected().await, invalid);
+    assert_eq!(log.lines_with("an invalid event").len(), invalid.len());
     postgres::end(service.database);
 }
 
