@@ -340,3 +340,42 @@ async fn the_future_can_be_stored_and_spawned_and_starts_nothing_before() {
     shutdown.request("test");
     assert_eq!(task.await.unwrap().exit_code(), 0);
 }
+
+#[tokio::test]
+async fn after_a_fatal_error_a_request_in_flight_does_not_keep_the_port_serving() {
+    let (health, shutdown) = node();
+    let shutdown = shutdown.install().unwrap();
+    let gate = Arc::new(Mutex::new(()));
+    let closed = Arc::clone(&gate).lock_owned().await;
+    let (entered, mut has_entered) = mpsc::channel(1);
+    let address = serve(&shutdown, HealthMiddleware::new(&health), move |app| {
+        let state = (Arc::clone(&gate), entered.clone());
+        let slow = move || {
+            let (gate, entered) = state.clone();
+            async move {
+                entered.send(()).await.unwrap();
+                drop(gate.lock().await);
+                "finished"
+            }
+        };
+        app.route("/slow", web::to(slow));
+    });
+    let in_flight = send(address, "GET /slow", "").await;
+    has_entered.recv().await;
+
+    shutdown.fail("the storage is gone");
+    let client = async {
+        let is_served = async || {
+            let mut stream = send(address, "POST /jobs", "").await;
+            let response = timeout(Duration::from_secs(1), stream.read_u8()).await;
+            matches!(response, Ok(Ok(_)))
+        };
+        while is_served().await {
+            sleep(Duration::from_millis(10)).await;
+        }
+        drop(closed);
+        expect(in_flight, "finished").await;
+    };
+    let (report, ()) = tokio::join!(shutdown.run(), client);
+    assert!(!report.overran, "{report}");
+}

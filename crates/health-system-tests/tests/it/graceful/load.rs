@@ -54,11 +54,11 @@ fn the_axum_service_keeps_an_accepted_order() {
 }
 
 #[test]
-fn the_axum_service_stops_accepting_orders_on_a_full_disk() {
+fn the_axum_service_accepts_no_order_on_a_full_disk() {
     let arguments = ["--listen", "127.0.0.1:0", "--journal", "/dev/full"];
     let service = Node::start_example("axum_service", &arguments);
     service.wait_for("/ready", 200);
-    assert_eq!(post_order(&service), "HTTP/1.1 202");
+    assert_eq!(post_order(&service), "HTTP/1.1 503");
     service.wait_for("/ready", 503);
     assert_eq!(post_order(&service), "HTTP/1.1 503");
     assert_eq!(service.end().0.code(), Some(70));
