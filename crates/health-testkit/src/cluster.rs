@@ -52,6 +52,31 @@ pub async fn conforms(open: impl AsyncFn(&'static str) -> SharedStore) {
     dropped_calls_block_nothing(&*store, &*other).await;
 }
 
+/// Tests that the white space around a cluster's name is ignored, unless the store has records
+/// under the untrimmed name.
+///
+/// The store must hold the `job/mail` record of a cluster named `"stored\n"`, with the value `old`.
+pub async fn trims_names<S: Store>(open: impl AsyncFn(&'static str) -> S) {
+    let padded = open(" new\r\n").await;
+    padded.put("job/mail", None, b"new").await.unwrap();
+    for name in ["new", "new\n", " new\r\n"] {
+        let found = value(&open(name).await, "job/mail").await;
+        assert_eq!(found.as_deref(), Some(&b"new"[..]), "{name:?}");
+    }
+
+    // The trimmed name is another cluster here.
+    let trimmed = open("stored").await;
+    trimmed.put("job/mail", None, b"other").await.unwrap();
+    let stored = open("stored\n").await;
+    let record = stored.list("job/").await.unwrap().remove("job/mail");
+    let record = record.unwrap();
+    assert_eq!(record.value, b"old");
+
+    stored.delete("job/mail", &record.version).await.unwrap();
+    assert_eq!(value(&stored, "job/mail").await, None);
+    assert!(value(&trimmed, "job/mail").await.is_some());
+}
+
 /// Tests the shared configuration with the largest documents: a refusal, two changes, and an
 /// automatic rollback.
 pub async fn shares_configuration<S: Store>(open: impl AsyncFn() -> S) {

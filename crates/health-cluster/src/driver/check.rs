@@ -113,6 +113,7 @@ impl<'a> ClusterCheck<'a> {
 
         problems.extend(state.stability.problem(now));
         problems.extend(job_problems);
+        problems.extend(state.space_warning.clone());
         if let Some(refusal) = &state.delete_refusal {
             problems.push(format!(
                 "cannot delete the records of former members: {refusal}"

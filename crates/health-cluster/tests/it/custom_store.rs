@@ -5,8 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health_cluster::{Cluster, Record, Records, Store, StoreError, Timings, Version, async_trait};
+use tokio::time::sleep;
 
-use super::{node, wait_for_leadership};
+use super::faulty_store::{Fault, FaultyStore};
+use super::{LEASE, assert_degraded, assert_healthy, builder, node, wait_for_leadership};
 
 /// The records, and the number of writes.
 #[derive(Default)]
@@ -67,4 +69,24 @@ async fn members_elect_a_leader_in_a_custom_store() {
     let second = Cluster::join(&b, store).await.unwrap();
     first.leave().await;
     assert_eq!(wait_for_leadership(&second).await, epoch + 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_warning_of_the_store_degrades_each_member_while_it_lasts() {
+    let store = Arc::new(FaultyStore::default());
+    store.set(Fault::FillsUp);
+    let (a, b) = (node("a"), node("b"));
+    let leader = builder(&a).join(store.clone()).await.unwrap();
+    wait_for_leadership(&leader).await;
+    let _follower = builder(&b).join(store.clone()).await.unwrap();
+
+    // A new leader does not wait for the next regular call.
+    sleep(LEASE / 2).await;
+    assert_degraded(&a, "half full (leader: true)");
+    assert_degraded(&b, "half full (leader: false)");
+
+    store.set(Fault::None);
+    sleep(LEASE * 2).await;
+    assert_healthy(&a);
+    assert_healthy(&b);
 }

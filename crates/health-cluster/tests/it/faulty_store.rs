@@ -31,6 +31,8 @@ pub(crate) enum Fault {
     CrashesWriter(&'static str),
     /// Calls wait until the fault ends.
     Stalls,
+    /// The store warns of a lack of space, and says whether it was told that its member leads.
+    FillsUp,
 }
 
 /// An error that panics when it is displayed.
@@ -138,5 +140,10 @@ impl Store for FaultyStore {
 
     async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
         self.call("delete").await?.delete(key, expected).await
+    }
+
+    async fn reclaim_space(&self, is_leader: bool) -> Result<Option<String>, StoreError> {
+        let fills_up = matches!(*self.fault.borrow(), Fault::FillsUp);
+        Ok(fills_up.then(|| format!("half full (leader: {is_leader})")))
     }
 }
