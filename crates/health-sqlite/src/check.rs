@@ -15,6 +15,7 @@ use sqlx::{ConnectOptions, Connection, Error, query_scalar};
 
 use crate::NAME;
 use crate::error::{is_busy, sqlite_error};
+use crate::path::trim;
 
 /// The longest that a run waits for the lock of another connection.
 const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -85,7 +86,8 @@ enum FileState {
 }
 
 impl SqliteCheck {
-    /// Creates a check of the database in the file at `path`.
+    /// Creates a check of the database in the file at `path`. White space around the path is
+    /// ignored, unless the untrimmed path can be opened.
     ///
     /// Registration fails if `path` is empty or `:memory:`, for which SQLite would create a new
     /// database in each run.
@@ -180,8 +182,9 @@ impl Check for SqliteCheck {
     }
 
     fn validate(&self) -> Result<(), BoxError> {
-        if [Path::new(""), Path::new(":memory:")].contains(&self.file.path.as_path()) {
-            let path = self.file.path.display();
+        let path = trim(&self.file.path);
+        if [Path::new(""), Path::new(":memory:")].contains(&path) {
+            let path = path.display();
             return Err(
                 format!("invalid path \"{path}\": expected the path of a database file").into(),
             );
@@ -206,7 +209,12 @@ impl DatabaseFile {
             .read_only(true)
             .busy_timeout(busy_timeout)
             .disable_statement_logging();
-        let mut connection = options.connect().await?;
+        let trimmed = trim(&self.path);
+        let mut connection = match options.connect().await {
+            Err(_) if trimmed != self.path => options.filename(trimmed).connect().await?,
+            connected => connected?,
+        };
+
         // One statement, so that the run waits for a lock only once.
         let pages =
             "SELECT page_count FROM pragma_page_count, (SELECT count(*) FROM sqlite_master)";

@@ -24,6 +24,7 @@ mod check;
 mod error;
 #[cfg(feature = "cluster")]
 mod file_system;
+mod path;
 #[cfg(feature = "cluster")]
 mod store;
 

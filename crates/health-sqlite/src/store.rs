@@ -1,29 +1,39 @@
 //! The records of a cluster in a file.
 
 use std::fmt::Display;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use health_checks::server::{self, ErrorKind, ServerError};
+use health_cluster::keys::ClusterName;
 use health_cluster::{Record, Records, Store, StoreError, Version};
-use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
-use sqlx::{ConnectOptions, Connection, Error, query_as, raw_sql};
+use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
+use sqlx::{ConnectOptions, Connection, Error, query_as, query_scalar, raw_sql};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use crate::NAME;
 use crate::error::{is_busy, is_missing_table, is_permanent, sqlite_error};
 use crate::file_system::{file_id, network_file_system};
+use crate::path::trim;
 
 /// How long a call waits for the lock of another member.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long opening waits for members that open the file at the same time.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
+const DURABLE_LOG: &str = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL";
 const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS health_cluster (\
     cluster TEXT NOT NULL, key TEXT NOT NULL, version INTEGER NOT NULL, value BLOB NOT NULL, \
     PRIMARY KEY (cluster, key))";
+/// A table of another program, unless the file has our table. SQLite and Litestream add their
+/// tables to any database. One statement, because another member may create our table meanwhile.
+const FOREIGN_TABLE: &str = "SELECT name FROM sqlite_master \
+    WHERE type = 'table' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '_litestream_*' \
+    AND NOT EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'health_cluster' COLLATE NOCASE)";
+const HAS_RECORDS: &str = "SELECT EXISTS (SELECT 1 FROM health_cluster WHERE cluster = ?1)";
 const WRITE_NOTHING: &str = "DELETE FROM health_cluster WHERE false";
 
 // The parameters are the cluster, the key, the expected version and the value. Each call is one
@@ -42,8 +52,8 @@ const DELETE: &str = "DELETE FROM health_cluster \
 /// A cluster store that keeps its records in a SQLite file. Use it to elect a leader among
 /// processes on one machine.
 ///
-/// - **The store needs a separate file**, not the service's database. It writes every few seconds,
-///   and each write fails the service's open transactions that have read and then want to write.
+/// - The store needs a separate file, because its writes would fail the service's transactions. It
+///   refuses to create its table in a file that has other tables, except those of Litestream.
 /// - The store has two dedicated connections, with one thread each. It creates its `health_cluster`
 ///   table whenever that is missing.
 /// - The file must be on a **local disk**. SQLite [cannot coordinate processes] on a network file
@@ -84,18 +94,20 @@ impl SqliteStore {
     ///
     /// `cluster` is the name of the cluster. Services that share a file need different names.
     ///
+    /// White space around the path is ignored, unless a file exists at the untrimmed path.
+    /// White space around the name is ignored, unless the untrimmed name has records.
+    ///
     /// # Errors
     ///
-    /// Returns [`StoreError::Refused`] if the file cannot be written, is not a database, or is on a
-    /// network file system. Returns [`StoreError::Unavailable`] if the disk fails, or if a lock
-    /// prevents the setup for 10 s.
+    /// Returns [`StoreError::Refused`] if the file cannot be written, is not a database, is another
+    /// program's database, or is on a network file system. Returns [`StoreError::Unavailable`] if
+    /// the disk fails, or if a lock prevents the setup for 10 s.
     pub async fn open(
         path: impl Into<PathBuf>,
         cluster: impl Into<String>,
     ) -> Result<Self, StoreError> {
-        let path = path.into();
-        require_local_disk(path.clone()).await.map_err(refused)?;
-        let reader = connect(&path).await?;
+        let path = locate(path.into()).await.map_err(refused)?;
+        let mut reader = connect(&path).await?;
         let mut writer = connect(&path).await?;
         // SQLite silently opens a read-only file, and the connection then stays read-only.
         if let Err(error) = raw_sql(WRITE_NOTHING).execute(&mut writer).await
@@ -103,10 +115,13 @@ impl SqliteStore {
         {
             return Err(store_error(error));
         }
+
+        let name = ClusterName::new(cluster);
+        let cluster = name.resolve(|name| has_records(&mut reader, name)).await?;
         Ok(Self {
             reader: Mutex::new(reader),
             writer: Mutex::new(writer),
-            cluster: cluster.into(),
+            cluster: cluster.to_owned(),
             file_id: file_id(&path).map_err(file_lost)?,
             path,
         })
@@ -146,8 +161,7 @@ impl SqliteStore {
         // A write is committed only when its statement has run to its end.
         let mut rows = query().fetch_all(&mut *connection).await;
         if rows.as_ref().is_err_and(is_missing_table) {
-            let create = raw_sql(CREATE_TABLE).execute(&mut *connection);
-            create.await.map_err(store_error)?;
+            set_up(connection).await?;
             rows = query().fetch_all(connection).await;
         }
         let mut records = Records::new();
@@ -159,16 +173,28 @@ impl SqliteStore {
     }
 }
 
-async fn require_local_disk(path: PathBuf) -> Result<(), ServerError> {
-    let found = tokio::task::spawn_blocking(move || network_file_system(&path)).await;
-    match found.unwrap_or_else(|error| Err(error.into())) {
-        Ok(None) => Ok(()),
-        Ok(Some(name)) => Err(failure(
+/// Returns the path of the file to use, which must be on a local disk.
+async fn locate(path: PathBuf) -> Result<PathBuf, ServerError> {
+    let found = tokio::task::spawn_blocking(move || {
+        let path = if path.exists() { &path } else { trim(&path) };
+        Ok((path.to_owned(), network_file_system(path)?))
+    });
+    match found
+        .await
+        .unwrap_or_else(|error| Err(io::Error::from(error)))
+    {
+        Ok((path, None)) => Ok(path),
+        Ok((_, Some(name))) => Err(failure(
             "cannot coordinate processes on a network file system",
             name,
         )),
         Err(error) => Err(failure("cannot open the file", error)),
     }
+}
+
+async fn has_records(connection: &mut SqliteConnection, cluster: &str) -> Result<bool, StoreError> {
+    let query = query_scalar(HAS_RECORDS).bind(cluster);
+    query.fetch_one(connection).await.map_err(store_error)
 }
 
 fn file_lost(cause: impl Display) -> StoreError {
@@ -180,29 +206,46 @@ fn failure(observed: &'static str, cause: impl Display) -> ServerError {
 }
 
 async fn connect(path: &Path) -> Result<SqliteConnection, StoreError> {
+    let options = SqliteConnectOptions::new()
+        .filename(path)
+        .create_if_missing(true)
+        .busy_timeout(BUSY_TIMEOUT)
+        .disable_statement_logging();
+    let mut connection = options.connect().await.map_err(store_error)?;
+    set_up(&mut connection).await?;
+    Ok(connection)
+}
+
+/// Creates the table if it is missing. Refuses another program's file before it changes anything.
+async fn set_up(connection: &mut SqliteConnection) -> Result<(), StoreError> {
     let deadline = server::now() + OPEN_TIMEOUT;
     loop {
-        match try_connect(path).await {
+        match try_set_up(connection).await {
+            Ok(None) => return Ok(()),
+            Ok(Some(table)) => {
+                let observed =
+                    "needs a separate file for a cluster, but this one has another table";
+                return Err(refused(failure(observed, table)));
+            }
             // SQLite does not wait for the lock that it needs to begin the write-ahead log.
             Err(error) if is_busy(&error) && server::now() < deadline => {
                 sleep(Duration::from_millis(10)).await;
             }
-            connected => return connected.map_err(store_error),
+            Err(error) => return Err(store_error(error)),
         }
     }
 }
 
-async fn try_connect(path: &Path) -> Result<SqliteConnection, Error> {
-    let options = SqliteConnectOptions::new()
-        .filename(path)
-        .create_if_missing(true)
-        .journal_mode(SqliteJournalMode::Wal)
-        .synchronous(SqliteSynchronous::Full)
-        .busy_timeout(BUSY_TIMEOUT)
-        .disable_statement_logging();
-    let mut connection = options.connect().await?;
-    raw_sql(CREATE_TABLE).execute(&mut connection).await?;
-    Ok(connection)
+/// Returns the name of a table of another program, if that has prevented the setup.
+async fn try_set_up(connection: &mut SqliteConnection) -> Result<Option<String>, Error> {
+    let foreign_table = query_scalar(FOREIGN_TABLE).fetch_optional(&mut *connection);
+    if let Some(table) = foreign_table.await? {
+        return Ok(Some(table));
+    }
+
+    raw_sql(DURABLE_LOG).execute(&mut *connection).await?;
+    raw_sql(CREATE_TABLE).execute(connection).await?;
+    Ok(None)
 }
 
 #[async_trait]

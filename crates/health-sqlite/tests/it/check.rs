@@ -168,3 +168,23 @@ async fn a_file_in_every_state() {
     assert_state(&*monitored.run_now().await, false, missing);
     monitored.stop().await;
 }
+
+#[tokio::test]
+async fn white_space_around_the_path_is_ignored_unless_that_file_exists() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("shop.db");
+    database(&path).await.close().await.unwrap();
+    let untrimmed = format!("{}\n", path.display());
+    for path in [&untrimmed, &format!(" {untrimmed}")] {
+        assert_state(&*result(SqliteCheck::new(path)).await, true, "is readable");
+    }
+
+    // A service that does not trim the path uses this file.
+    std::fs::write(&untrimmed, [b'x'; 1024]).unwrap();
+    let state = result(SqliteCheck::new(untrimmed)).await;
+    assert_state(&state, false, "not a database");
+
+    for path in ["\n", ":memory:\n"] {
+        assert!(SqliteCheck::new(path).validate().is_err(), "{path:?}");
+    }
+}

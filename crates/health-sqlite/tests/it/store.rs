@@ -1,5 +1,6 @@
 //! The store of a cluster: the suite of every store, and members that are processes.
 
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
@@ -187,4 +188,117 @@ async fn members_share_their_configuration() {
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("cluster.db");
     cluster::shares_configuration(async || SqliteStore::open(&path, "shop").await.unwrap()).await;
+}
+
+/// Runs `sql` on the file, as another program does.
+async fn execute(path: &Path, sql: &'static str) {
+    let options = SqliteConnectOptions::new().filename(path);
+    let mut other = options.create_if_missing(true).connect().await.unwrap();
+    raw_sql(sql).execute(&mut other).await.unwrap();
+    other.close().await.unwrap();
+}
+
+#[track_caller]
+fn assert_needs_a_separate_file(error: &StoreError) {
+    assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+    assert!(error.to_string().contains("a separate file"), "{error}");
+}
+
+/// What Litestream does to a database that it replicates.
+const LITESTREAM: &str = "PRAGMA journal_mode = wal; \
+    CREATE TABLE _litestream_seq (id INTEGER PRIMARY KEY, seq INTEGER); \
+    CREATE TABLE _litestream_lock (id INTEGER)";
+
+#[tokio::test]
+async fn the_file_of_the_service_is_refused_and_stays_unchanged() {
+    for schema in [
+        "CREATE TABLE orders (id)",
+        "PRAGMA journal_mode = wal; CREATE TABLE orders (id)",
+        "CREATE TABLE _sqlx_migrations (version)",
+        "CREATE TABLE sqlitefiles (id)",
+        "CREATE TABLE _litestream_seq (id); CREATE TABLE orders (id)",
+    ] {
+        let directory = TempDir::new().unwrap();
+        let path = directory.path().join("shop.db");
+        execute(&path, schema).await;
+        let before = std::fs::read(&path).unwrap();
+
+        assert_needs_a_separate_file(&SqliteStore::open(&path, "shop").await.unwrap_err());
+        assert!(std::fs::read(&path).unwrap() == before, "{schema}");
+    }
+}
+
+#[tokio::test]
+async fn the_file_of_the_service_is_refused_after_its_lock_is_released() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("shop.db");
+    execute(&path, "CREATE TABLE orders (id)").await;
+    let options = SqliteConnectOptions::new().filename(&path);
+    let mut service = options.connect().await.unwrap();
+    let lock = service.begin_with("BEGIN EXCLUSIVE").await.unwrap();
+
+    // The lock outlasts the store's busy timeout.
+    let mut open = Box::pin(SqliteStore::open(&path, "shop"));
+    let waited = timeout(Duration::from_millis(1_200), &mut open).await;
+    assert!(waited.is_err(), "{waited:?}");
+
+    lock.rollback().await.unwrap();
+    assert_needs_a_separate_file(&open.await.unwrap_err());
+}
+
+#[tokio::test]
+async fn a_new_file_may_have_the_tables_of_litestream_and_sqlite() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("cluster.db");
+    execute(&path, LITESTREAM).await;
+    execute(&path, "ANALYZE").await;
+
+    let store = SqliteStore::open(&path, "shop").await.unwrap();
+    store.put("leader", None, b"a").await.unwrap();
+}
+
+#[tokio::test]
+async fn an_existing_store_opens_beside_any_table_until_it_is_dropped() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("cluster.db");
+    let store = SqliteStore::open(&path, "shop").await.unwrap();
+    cluster::add_to_count(&store, 1).await;
+
+    for schema in [LITESTREAM, "CREATE TABLE orders (id)"] {
+        execute(&path, schema).await;
+        let store = SqliteStore::open(&path, "shop").await.unwrap();
+        assert_eq!(cluster::read_count(&store).await, 1);
+    }
+
+    execute(&path, "DROP TABLE health_cluster").await;
+    assert_needs_a_separate_file(&store.get("leader").await.unwrap_err());
+}
+
+#[tokio::test]
+async fn white_space_around_the_name_is_ignored_unless_it_has_records() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("cluster.db");
+    SqliteStore::open(&path, "shop").await.unwrap();
+    let stored = "INSERT INTO health_cluster \
+        VALUES ('stored' || char(10), 'job/mail', 1, CAST('old' AS BLOB))";
+    execute(&path, stored).await;
+
+    cluster::trims_names(async |name| SqliteStore::open(&path, name).await.unwrap()).await;
+}
+
+#[tokio::test]
+async fn white_space_around_the_path_is_ignored_unless_that_file_exists() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("cluster.db");
+    let open = async |path: &str| SqliteStore::open(path, "shop").await.unwrap();
+    let path = path.to_str().unwrap();
+
+    cluster::add_to_count(&open(&format!(" {path}\r\n")).await, 1).await;
+    assert_eq!(cluster::read_count(&open(path).await).await, 1);
+
+    let untrimmed = format!("{path}\n");
+    execute(Path::new(&untrimmed), "VACUUM").await;
+    cluster::add_to_count(&open(&untrimmed).await, 2).await;
+    assert_eq!(cluster::read_count(&open(&untrimmed).await).await, 2);
+    assert_eq!(cluster::read_count(&open(path).await).await, 1);
 }
