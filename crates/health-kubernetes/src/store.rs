@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use health_cluster::keys::{self, ClusterName};
 use health_cluster::{Record, Records, Store, StoreError, Timings, Version};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
@@ -49,7 +50,7 @@ const WRITE_ID: &str = "health-cluster/write-id";
 pub struct KubernetesStore {
     client: Client,
     namespace: String,
-    cluster: String,
+    cluster: ClusterName,
 }
 
 impl KubernetesStore {
@@ -58,19 +59,21 @@ impl KubernetesStore {
     ///
     /// Any name works. Unless it is lowercase words with single hyphens, objects show it with a
     /// hash appended.
+    ///
+    /// White space around the name is ignored, unless the untrimmed name has records.
     pub fn new(client: Client, cluster: impl Into<String>) -> Self {
         Self {
-            namespace: client.default_namespace().to_owned(),
+            namespace: client.default_namespace().trim().to_owned(),
             client,
-            cluster: cluster.into(),
+            cluster: ClusterName::new(cluster),
         }
     }
 
     /// Sets the namespace of the objects. The default is the client's, which in a pod is the pod's
     /// namespace. A separate namespace keeps the store's Role away from the objects of other
-    /// programs.
+    /// programs. White space around it is ignored.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
-        self.namespace = namespace.into();
+        namespace.into().trim().clone_into(&mut self.namespace);
         self
     }
 
@@ -82,41 +85,63 @@ impl KubernetesStore {
         explain(verb, &object::resource(key).plural, &self.namespace, error)
     }
 
+    async fn cluster(&self) -> Result<&str, StoreError> {
+        self.cluster.resolve(|name| self.has_records(name)).await
+    }
+
+    /// Looks for both kinds of object.
+    async fn has_records(&self, cluster: &str) -> Result<bool, StoreError> {
+        let params = ListParams::default().labels(&object::cluster_selector(cluster));
+        for key in [keys::LEADER, keys::CONFIG] {
+            let found = self.api(key).list(&params).await;
+            match found.map_err(|error| self.explain("list", key, error)) {
+                Ok(found) if found.items.is_empty() => {}
+                // Only some features need a Role for ConfigMaps.
+                Err(StoreError::Refused(_)) if key == keys::CONFIG => {}
+                found => return found.map(|_| true),
+            }
+        }
+        Ok(false)
+    }
+
     async fn read(&self, key: &str) -> Result<Option<DynamicObject>, StoreError> {
-        match self.api(key).get(&object::name(&self.cluster, key)).await {
+        let name = object::name(self.cluster().await?, key);
+        match self.api(key).get(&name).await {
             Ok(found) => Ok(Some(found)),
             // `get_opt` would also accept the 404 of a proxy.
             Err(kube::Error::Api(status)) if status.reason == "NotFound" => Ok(None),
             Err(error) => Err(self.explain("get", key, error)),
         }
     }
+}
 
-    fn decode(&self, key: &str, found: &DynamicObject) -> Result<Record, StoreError> {
-        let (_, record) = object::decode(&self.cluster, found).ok_or_else(|| {
-            let kind = object::resource(key).kind;
-            let name = object::name(&self.cluster, key);
-            let message = format!("the {kind} `{name}` is not a record of this cluster");
-            StoreError::Refused(message.into())
-        })?;
-        Ok(record)
-    }
+fn decode(cluster: &str, key: &str, found: &DynamicObject) -> Result<Record, StoreError> {
+    let (_, record) = object::decode(cluster, found).ok_or_else(|| {
+        let kind = object::resource(key).kind;
+        let name = object::name(cluster, key);
+        let message = format!("the {kind} `{name}` is not a record of this cluster");
+        StoreError::Refused(message.into())
+    })?;
+    Ok(record)
 }
 
 #[async_trait]
 impl Store for KubernetesStore {
     async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
+        let cluster = self.cluster().await?;
         let found = self.read(key).await?;
-        found.map(|found| self.decode(key, &found)).transpose()
+        found.map(|found| decode(cluster, key, &found)).transpose()
     }
 
     async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
+        let cluster = self.cluster().await?;
         // Without a `resourceVersion` the list is consistent.
-        let params = ListParams::default().labels(&object::selector(&self.cluster, prefix));
+        let params = ListParams::default().labels(&object::selector(cluster, prefix));
         let found = self.api(prefix).list(&params).await;
         let found = found.map_err(|error| self.explain("list", prefix, error))?;
         let records = found
             .iter()
-            .filter_map(|object| object::decode(&self.cluster, object));
+            .filter_map(|object| object::decode(cluster, object));
         Ok(records.filter(|(key, _)| key.starts_with(prefix)).collect())
     }
 
@@ -126,9 +151,10 @@ impl Store for KubernetesStore {
         expected: Option<&Version>,
         value: &[u8],
     ) -> Result<Version, StoreError> {
+        let cluster = self.cluster().await?;
         let api = self.api(key);
-        let name = object::name(&self.cluster, key);
-        let mut object = object::encode(&self.cluster, key, value, &MicroTime(Timestamp::now()));
+        let name = object::name(cluster, key);
+        let mut object = object::encode(cluster, key, value, &MicroTime(Timestamp::now()));
         let id = write_id()?;
         object
             .annotations_mut()
@@ -151,15 +177,16 @@ impl Store for KubernetesStore {
             },
             written => written?,
         };
-        Ok(self.decode(key, &written)?.version)
+        Ok(decode(cluster, key, &written)?.version)
     }
 
     async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
+        let cluster = self.cluster().await?;
         let params = DeleteParams::default().preconditions(Preconditions {
             resource_version: Some(expected.as_str().to_owned()),
             uid: None,
         });
-        let name = object::name(&self.cluster, key);
+        let name = object::name(cluster, key);
         let deleted = self.api(key).delete(&name, &params).await;
         deleted
             .map(drop)

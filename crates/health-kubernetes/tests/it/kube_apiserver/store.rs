@@ -83,6 +83,22 @@ async fn foreign_leases_are_not_records() {
     );
 }
 
+#[tokio::test]
+async fn white_space_around_the_name_and_the_namespace_is_ignored_unless_it_has_records() {
+    const STORED: &str = "
+apiVersion: coordination.k8s.io/v1
+kind: Lease
+metadata:
+  name: health.stored--d5d52eb1da8d32a3.job.mail
+  labels: {health-cluster/name: stored--d5d52eb1da8d32a3, health-cluster/group: job}
+  annotations: {health-cluster/key: job/mail, health-cluster/encoding: text, health-cluster/value: old}
+";
+    let namespace = Namespace::new("trimmed", &[LEASES]).await;
+    create(&namespace.admin, STORED).await;
+
+    cluster::trims_names(async |name| namespace.store(name).namespace(" trimmed\n")).await;
+}
+
 #[track_caller]
 fn assert_refused(error: &StoreError, words: &str) {
     assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
