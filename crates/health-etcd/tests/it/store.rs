@@ -1,15 +1,15 @@
 //! The store of a cluster passes the suite of every store.
 
+mod space;
+mod status_proxy;
+
 use std::sync::Arc;
-use std::time::Duration;
 
 use health_cluster::Store;
 use health_etcd::EtcdStore;
 use health_testkit::cluster;
-use health_testkit::log::Log;
-use tokio::time::{advance, pause, resume};
-use tracing::Level;
 
+use crate::roles::{connect, start_with_roles};
 use crate::{client, endpoint, start, wait_for_leader};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,24 +40,19 @@ async fn members_share_their_configuration() {
 }
 
 #[tokio::test]
-async fn an_etcd_that_is_never_compacted_causes_a_warning() {
+async fn white_space_around_the_name_is_ignored_unless_it_has_records() {
     let server = start(&[]);
     wait_for_leader(&server).await;
     let mut client = client(&server).await;
-    let store = EtcdStore::new(client.clone(), "shop");
-    let log = Log::up_to(Level::WARN);
-    let _capture = log.capture();
-    let warnings_after = async |hours: u64| {
-        pause();
-        advance(Duration::from_secs(hours * 3600)).await;
-        resume();
-        store.get("count").await.unwrap();
-        log.lines_with("has not compacted").len()
-    };
-    cluster::add_to_count(&store, 5).await;
-    assert_eq!(warnings_after(5).await, 0);
-    assert_eq!(warnings_after(1).await, 1);
-    assert_eq!(warnings_after(1).await, 1);
-    client.compact(3, None).await.unwrap();
-    assert_eq!(warnings_after(6).await, 1);
+    let stored = client.put("health-cluster/stored\n/job/mail", "old", None);
+    stored.await.unwrap();
+
+    cluster::trims_names(async |name| EtcdStore::new(client.clone(), name)).await;
+}
+
+#[tokio::test]
+async fn a_role_need_not_cover_the_untrimmed_name() {
+    let server = start_with_roles(&[]).await;
+    let store = connect(&server, "shop:secret@", "shop\n");
+    store.put("leader", None, b"").await.unwrap();
 }
