@@ -8,6 +8,7 @@ pub(crate) mod guard;
 pub(crate) mod heartbeats;
 pub(crate) mod incidents;
 mod mover;
+mod space;
 
 use std::sync::Arc;
 
@@ -49,6 +50,7 @@ impl Driver {
                 exchange_with_store(shared, &budgets, self.heartbeats),
                 exchange_with_peers(shared, &budgets, self.transport),
                 mover::run(shared),
+                space::reclaim(shared),
                 join_all(self.tasks),
             )
         };

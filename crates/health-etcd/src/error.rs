@@ -53,6 +53,12 @@ pub(crate) fn is_not_found(error: &Error) -> bool {
     code(error) == Some(Code::NotFound)
 }
 
+/// Whether the revision is older than the last compaction.
+#[cfg(feature = "cluster")]
+pub(crate) fn is_compacted(error: &Error) -> bool {
+    code(error) == Some(Code::OutOfRange) && error.to_string().contains("has been compacted")
+}
+
 /// Whether the token has expired, or is older than a change of users or roles.
 pub(crate) fn is_stale_token(error: &Error) -> bool {
     code(error) == Some(Code::Unauthenticated)

@@ -39,9 +39,14 @@ pub(crate) fn name(cluster: &str, key: &str) -> String {
     parts.map(label).collect::<Vec<_>>().join(".")
 }
 
+/// Selects all objects of a cluster.
+pub(crate) fn cluster_selector(cluster: &str) -> String {
+    format!("{CLUSTER}={}", label(cluster))
+}
+
 /// Selects all objects in the group of `prefix`.
 pub(crate) fn selector(cluster: &str, prefix: &str) -> String {
-    format!("{CLUSTER}={},{GROUP}={}", label(cluster), group(prefix))
+    format!("{},{GROUP}={}", cluster_selector(cluster), group(prefix))
 }
 
 fn group(key: &str) -> String {

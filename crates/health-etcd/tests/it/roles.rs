@@ -13,7 +13,7 @@ use health_testkit::server::Server;
 
 use crate::{client, endpoint, start, wait_for_leader};
 
-async fn start_with_roles(arguments: &'static [&'static str]) -> Server {
+pub(crate) async fn start_with_roles(arguments: &'static [&'static str]) -> Server {
     let server = start(arguments);
     wait_for_leader(&server).await;
     let mut root = client(&server).await;
@@ -28,7 +28,7 @@ async fn start_with_roles(arguments: &'static [&'static str]) -> Server {
     server
 }
 
-fn connect(server: &Server, login: &str, cluster: &str) -> EtcdStore {
+pub(crate) fn connect(server: &Server, login: &str, cluster: &str) -> EtcdStore {
     EtcdStore::connect(&format!("{login}{}", endpoint(server)), cluster).unwrap()
 }
 

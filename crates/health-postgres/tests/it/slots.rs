@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::lag::{WatchedSource, reading, sample, write};
 use crate::{retry, run, set};
 
-async fn start_with_logical_log() -> Server {
+pub(crate) async fn start_with_logical_log() -> Server {
     let mut server = start().await;
     let logical = "ALTER SYSTEM SET wal_level = 'logical'";
     run(&admin(server.port).await, logical).await;
