@@ -13,17 +13,18 @@ use health_core::{Probe, Reporter};
 use super::campaign::Callbacks;
 use super::check::ClusterCheck;
 use crate::clock::millis;
+use crate::leader::crashes::Process;
 use crate::leader::election::{Candidacy, LeaseRecord};
 use crate::leader::leadership::StopCause;
-use crate::membership::member::{Fitness, MemberId, Rank};
-use crate::membership::member_list::{MemberList, Source};
+use crate::membership::member::{Fitness, Member, Rank};
 use crate::shared::Shared;
 use crate::store::StoreError;
 
 /// How many candidates watch for a handover.
 const SUCCESSORS: usize = 3;
-/// The last heartbeat of a leader that has crashed may look fresh for this many intervals.
-const STALE_INTERVALS: u32 = 3;
+/// A new leader may read the last heartbeat of a crashed member for the first time within this many
+/// intervals.
+const DOUBTFUL_INTERVALS: u32 = 2;
 
 pub(super) struct Candidate<'a> {
     shared: &'a Shared,
@@ -32,8 +33,7 @@ pub(super) struct Candidate<'a> {
     /// Since when another member has been fitter to lead.
     outranked_since: Option<Duration>,
     audited_epoch: Option<u64>,
-    /// The latest other leader, and when it was last seen to lead.
-    predecessor: Option<(MemberId, Duration)>,
+    leads_since: Option<Duration>,
 }
 
 impl<'a> Candidate<'a> {
@@ -44,7 +44,7 @@ impl<'a> Candidate<'a> {
             fitness: Fitness::Ready,
             outranked_since: None,
             audited_epoch: None,
-            predecessor: None,
+            leads_since: None,
         }
     }
 
@@ -60,21 +60,22 @@ impl<'a> Candidate<'a> {
         self.shared.lock().member_list.has_fitter(rank, now)
     }
 
-    /// The names of the members that are known to run, including this one.
-    fn running(&self, members: &MemberList, now: Duration) -> BTreeSet<String> {
-        let doubt = members.longest_interval() * STALE_INTERVALS;
-        let predecessor = self.predecessor.as_ref();
-        let doubtful = predecessor.filter(|(_, led_at)| now < *led_at + doubt);
+    /// The other processes that have this member's jobs, and seem to run.
+    fn processes(&self, now: Duration) -> Vec<Process> {
+        let jobs = job_names(self.shared);
+        let state = self.shared.lock();
+        let members = &state.member_list;
+        let doubt = members.longest_interval() * DOUBTFUL_INTERVALS;
+        let proven_from = self.leads_since.map(|since| since + doubt);
 
-        let mut names = BTreeSet::from([self.shared.me.name.clone()]);
-        for other in members.observed(Source::Store, now) {
-            let member = other.member;
-            let is_doubtful = doubtful.is_some_and(|(id, _)| id.incarnation == member.incarnation);
-            if other.is_fresh && member.is_running() && !is_doubtful {
-                names.insert(member.id.clone());
-            }
-        }
-        names
+        members
+            .fresh(now)
+            .filter(|(other, _)| other.is_running() && has_jobs(other, &jobs))
+            .map(|(other, heard_at)| Process {
+                id: other.member_id(),
+                is_proven: proven_from.is_some_and(|from| heard_at >= from),
+            })
+            .collect()
     }
 }
 
@@ -86,6 +87,7 @@ impl Callbacks for Candidate<'_> {
         let has_failed = shared.context.has_failed();
         let moves = lock(&shared.context.moves).clone();
         let alternatives = alternatives(shared);
+        let processes = self.processes(now);
 
         let state = shared.lock();
         let summary = state
@@ -104,7 +106,7 @@ impl Callbacks for Candidate<'_> {
             unix_ms: shared.clock.unix_ms(),
             summary: summary.map(|(_, revision)| revision),
             has_failed,
-            running: self.running(&state.member_list, now),
+            processes,
             alternatives,
             moves,
         }
@@ -152,9 +154,6 @@ impl Callbacks for Candidate<'_> {
         let shared = self.shared;
         let mut state = shared.lock();
         if let Some((lease_record, _)) = leader {
-            if let Some(id) = lease_record.leader.as_ref().filter(|id| **id != shared.me) {
-                self.predecessor = Some((id.clone(), now));
-            }
             let awaits_members = &shared.context.awaits_members;
             awaits_members.send_replace(lease_record.crashes.jobs_wait());
 
@@ -171,6 +170,8 @@ impl Callbacks for Candidate<'_> {
 
     fn on_step(&mut self, epoch: Option<u64>, now: Duration) {
         let shared = self.shared;
+        self.leads_since = epoch.map(|_| self.leads_since.unwrap_or(now));
+
         if let Some(epoch) = epoch
             && self.audited_epoch.replace(epoch) != Some(epoch)
             && shared.lock().stability.should_audit(now)
@@ -202,14 +203,23 @@ impl Callbacks for Candidate<'_> {
 /// The names of the other members that are ready, fit to lead, and have all jobs of this one.
 pub(super) fn alternatives(shared: &Shared) -> BTreeSet<String> {
     let fitness = fitness(shared).max(Fitness::KeptReady);
-    let jobs: Vec<_> = shared.context.jobs().keys().cloned().collect();
+    let jobs = job_names(shared);
     let state = shared.lock();
     let others = state.member_list.electable(shared.clock.now());
     others
         .filter(|other| other.fitness() >= fitness)
-        .filter(|other| jobs.iter().all(|job| other.jobs.contains_key(job)))
+        .filter(|other| has_jobs(other, &jobs))
         .map(|other| other.id.clone())
         .collect()
+}
+
+fn job_names(shared: &Shared) -> Vec<String> {
+    shared.context.jobs().keys().cloned().collect()
+}
+
+/// Whether `member` has all of the `jobs`, and at least one job.
+fn has_jobs(member: &Member, jobs: &[String]) -> bool {
+    !member.jobs.is_empty() && jobs.iter().all(|job| member.jobs.contains_key(job))
 }
 
 /// The fitness of this member. A failure counts only after the budget has decided on it, so that

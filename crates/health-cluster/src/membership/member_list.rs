@@ -623,6 +623,12 @@ impl MemberList {
         epochs.max().unwrap_or_default()
     }
 
+    /// The other members that are fresh, and when each was last heard.
+    pub(crate) fn fresh(&self, now: Duration) -> impl Iterator<Item = (&Member, Duration)> {
+        let fresh = self.current().filter(move |entry| entry.is_fresh(now));
+        fresh.map(|entry| (&entry.heartbeat.member, entry.last_seen()))
+    }
+
     /// The other members that run, and have a fresh heartbeat in the store.
     pub(crate) fn electable(&self, now: Duration) -> impl Iterator<Item = &Member> {
         self.others

@@ -107,8 +107,11 @@ fn the_lease() {
 #[test]
 fn the_lease_with_crashes_and_moves() {
     let lease = json!({
-        "epoch": 3, "leader": null, "beat": 7, "lease_ms": 15000, "summary": null, "has_failed": true,
-        "crashes": {"count": 3, "running": 2, "missing": 1, "ran_ms": 5, "wait_ms": 60000},
+        "epoch": 3, "leader": null, "beat": 7, "lease_ms": 15000, "summary": null,
+        "crashes": {
+            "crashed": [{"name": "a", "incarnation": "01"}],
+            "size": 3, "running": 2, "steady_ms": 4, "ran_ms": 5, "wait_ms": 60000,
+        },
         "moves": {"counts": {"billing": 2}, "tried": ["a"]},
     });
     assert_readable::<LeaseRecord>(&lease, &["", "/crashes", "/moves"]);

@@ -12,6 +12,7 @@ use health_core::integration::ExtensionState;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+use super::faulty_store::{Fault, FaultyStore};
 use super::{crash, node};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -32,6 +33,8 @@ impl Extension for FailedShutdown {
 #[derive(Clone, Copy, Debug, Default)]
 struct Service {
     replicas: usize,
+    /// Further members without the job.
+    web_servers: usize,
     /// `None` for an endless job.
     period: Option<Duration>,
     /// How long the job works in a process before it kills it.
@@ -116,6 +119,12 @@ impl Service {
         for number in 0..self.replicas {
             replicas.spawn(self.run_replica(number, site.clone()));
         }
+        let mut web_servers = Vec::new();
+        for number in 0..self.web_servers {
+            let health = node(&format!("web-{number}"));
+            Cluster::join(&health, site.store.clone()).await.unwrap();
+            web_servers.push(health);
+        }
         sleep(self.harmless).await;
         site.is_harmful.send_replace(true);
 
@@ -196,17 +205,29 @@ fn a_shutdown_for_a_failure_counts_as_a_crash() {
 #[test]
 fn a_larger_cluster_keeps_two_thirds() {
     let service = Service {
-        replicas: 6,
+        // The members of so large a cluster see each other in the leader's summary.
+        replicas: 9,
         lifetime: SECOND * 3,
+        harmless: MINUTE,
         ..Service::default()
     };
-    assert_contained(service, 0, 4);
+    assert_contained(service, 0, 6);
+}
+
+#[test]
+fn members_without_the_job_do_not_count() {
+    let service = Service {
+        web_servers: 3,
+        lifetime: SECOND * 3,
+        ..three_replicas()
+    };
+    assert_contained(service, 0, 2);
 }
 
 /// Members with a harmless endless job.
 #[derive(Default)]
 struct Fleet {
-    store: MemoryStore,
+    store: FaultyStore,
     members: Vec<(Health, Cluster)>,
     /// The epoch in which the job was last called.
     called_in: Arc<Mutex<u64>>,
@@ -252,6 +273,12 @@ impl Fleet {
             match event {
                 "join" => fleet.join(&new_name).await,
                 "wait" => sleep(MINUTE).await,
+                "outage" => {
+                    fleet.store.set(Fault::Unavailable);
+                    sleep(LEASE * 2).await;
+                    fleet.store.set(Fault::None);
+                    sleep(LEASE * 2).await;
+                }
                 "leave" => {
                     let follower = usize::from(fleet.leader() == Some(0));
                     fleet.members.remove(follower).0.stop().await;
@@ -282,6 +309,9 @@ async fn after_a_surge_and_three_killed_leaders_the_job_resumes_within_a_lease()
         "join join join wait restart join join restart leave leave restart",
         "join join join wait join join replace replace leave leave replace replace",
         "join join wait join restart leave restart restart",
+        "join join wait join kill join kill join kill join kill",
+        "join wait join kill join kill join kill join kill",
+        "join join join wait outage outage outage outage kill",
         "join restart restart restart restart",
         "join join join wait kill kill restart",
     ] {
