@@ -36,11 +36,9 @@ impl FixedTimes {
             // The time was missed.
             Some(due_ms) if due_ms <= now_ms => due_ms,
             // The nearest of the times, so that a changed offset neither adds nor skips a round.
-            Some(due_ms) if (due_ms - now_ms) / 2 < self.period_ms => self.after(
-                due_ms
-                    .saturating_sub(self.period_ms.div_ceil(2))
-                    .max(now_ms),
-            ),
+            Some(due_ms) if (due_ms - now_ms) / 2 < self.period_ms => {
+                self.after(due_ms.saturating_sub(self.period_ms.div_ceil(2)))
+            }
             // The job is new, its period was longer, or a clock was far ahead.
             _ => self.after(now_ms),
         }
@@ -68,10 +66,10 @@ mod tests {
             // The offset has changed.
             (24, 4, Some(74), 51, 76),
             (24, 23, Some(74), 58, 71),
-            (24, 1, Some(74), 73, 97),
+            (24, 0, Some(74), 73, 72),
             // The period has changed, or a clock was far ahead.
             (1, 0, Some(74), 60, 61),
-            (24, 2, Some(61), 60, 74),
+            (24, 2, Some(65), 64, 74),
             (24, 2, Some(9_000), 60, 74),
         ] {
             let [period, offset] = [period, offset].map(|hours| Duration::from_secs(hours * 3600));
