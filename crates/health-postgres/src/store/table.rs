@@ -42,7 +42,7 @@ pub(super) fn explain(error: ServerError) -> Result<(), StoreError> {
             // The message of a check holds 512 bytes, so this one has no room for more words.
             let message = format!(
                 "{SUBJECT}: a publication would include it, which stops subscribers that lack it; \
-                 run this on the subscribers first, and then here: \
+                 as our user, run this on them first, then here: \
                  {CREATE_TABLE}; {REVOKE_FROM_VISITORS};"
             );
             Err(StoreError::Refused(message.into()))
