@@ -49,12 +49,13 @@ impl Mover<'_> {
         let jobs = context.jobs();
         let conditions = jobs
             .iter()
-            .map(|(name, job)| (name.as_str(), job.condition(), job.timeout));
+            .map(|(name, job)| (name.as_str(), job.condition(now), job.timeout));
         self.tracker.observe(conditions, now);
+        let must_wait = jobs.values().any(|job| job.would_delay_move(now));
         drop(jobs);
         self.publish();
 
-        let job = self.tracker.due(now)?;
+        let job = self.tracker.due(now).filter(|_| !must_wait)?;
         let is_leading = context.term_state(self.epoch) == TermState::Leading;
         (is_leading && !alternatives(self.shared).is_empty()).then(|| job.to_owned())
     }

@@ -7,9 +7,12 @@ use std::time::Duration;
 use health_core::integration::AttemptCounts;
 use serde::{Deserialize, Serialize};
 
-use super::moves::Condition;
+use super::moves::{Condition, RECOVERY};
 use super::schedule::Unfinished;
 use crate::clock::rfc3339;
+
+/// A long attempt may be followed by another one within this time.
+const SLOW_MEMORY: Duration = Duration::from_secs(60);
 
 /// The jobs of a member by name, as it publishes them.
 pub(crate) type JobStates = BTreeMap<String, JobState>;
@@ -97,6 +100,10 @@ pub(crate) struct OwnJob {
     /// Whether the job has failed in this term, so that another member might do better. An attempt
     /// that is only slow does not count, because a handover would cancel it.
     pub(crate) fails_here: bool,
+    /// When an endless job last failed, so that it had to restart.
+    pub(crate) restarted_at: Option<Duration>,
+    /// When an attempt of an endless job was last seen to have run for longer than a lease.
+    pub(crate) slow_at: Option<Duration>,
     /// The rounds of a periodic job on this member, by result.
     pub(crate) round_counts: BTreeMap<&'static str, u64>,
     /// The attempts of an endless job's worker on this member, in all calls.
@@ -132,8 +139,15 @@ impl OwnJob {
             .or_else(|| self.state.rounds.as_ref()?.failure.clone())
     }
 
-    pub(crate) fn condition(&self) -> Condition {
+    /// Whether a handover would probably wait long for this job, while no other job runs.
+    pub(crate) fn would_delay_move(&self, now: Duration) -> bool {
+        !self.fails_here && self.slow_at.is_some_and(|at| now < at + SLOW_MEMORY)
+    }
+
+    pub(crate) fn condition(&self, now: Duration) -> Condition {
         match self.fault() {
+            // The job may take long to fail, as with a connection that times out.
+            None if self.restarted_at.is_some_and(|at| now < at + RECOVERY) => Condition::Doubtful,
             None => Condition::Working,
             Some(_) if self.fails_here => Condition::Failing,
             Some(_) => Condition::Doubtful,

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 const FIRST_PATIENCE: Duration = Duration::from_secs(2 * 60);
 const MAX_PATIENCE: Duration = Duration::from_secs(24 * 3600);
 /// The moves of a job are forgotten when it has worked this much longer than its timeout.
-const RECOVERY: Duration = Duration::from_secs(10 * 60);
+pub(super) const RECOVERY: Duration = Duration::from_secs(10 * 60);
 
 /// The moves of the jobs that have not recovered since. It is a part of the lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ impl Moves {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
     Working,
-    /// The job is reported, but has not failed on this leader, or is running again.
+    /// The job has not failed on this leader although it is reported, or it has restarted.
     Doubtful,
     Failing,
 }
@@ -147,6 +147,7 @@ mod tests {
                 counts: [("export".to_owned(), earlier_moves)].into(),
                 ..Moves::default()
             });
+
             let mut now = Duration::ZERO;
             for step in steps.split(' ') {
                 let (condition, minutes) = step.split_once(':').unwrap();

@@ -45,6 +45,7 @@ pub(crate) async fn run(context: Arc<Context>, job: Job) {
             job.state = JobState::default();
             job.worker_problem = None;
             job.fails_here = false;
+            job.restarted_at = None;
         });
     }
 }
@@ -132,6 +133,7 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, 
         let due = runner.time_after(backoff);
         let problem = format!("{failure}, and the next attempt is due at {due}");
         publisher.end_call(Some(problem));
+        publisher.update(|job| job.restarted_at = Some(context.clock.now()));
         runner.join(epoch).await?;
         drop(working);
 

@@ -22,15 +22,18 @@ enum Fault {
     RoundHangs,
     FrequentRoundFails,
     JobReturns,
+    /// The job has recovered by the time of its next failure.
+    JobReturnsLate,
     AttemptFails,
     AttemptHangs,
 }
 
-const FAULTS: [Fault; 6] = [
+const FAULTS: [Fault; 7] = [
     Fault::RoundFails,
     Fault::RoundHangs,
     Fault::FrequentRoundFails,
     Fault::JobReturns,
+    Fault::JobReturnsLate,
     Fault::AttemptFails,
     Fault::AttemptHangs,
 ];
@@ -45,6 +48,10 @@ impl Fault {
     }
 
     async fn consume(self, is_broken: bool, worker: Worker) -> Result<(), BoxError> {
+        if is_broken && matches!(self, Self::JobReturnsLate) {
+            worker.until_stopped(sleep(SECOND * 130)).await;
+            return Err("connection timed out".into());
+        }
         while worker.until_stopped(sleep(SECOND * 5)).await.is_some() {
             let result = worker.attempt("export", self.work(is_broken)).await;
             if matches!(self, Self::JobReturns) && result.is_err() {
@@ -219,4 +226,32 @@ async fn a_single_failure_and_a_slow_attempt_move_no_job() {
 
     let fleet = Fleet::start(2, |_| vec![fails_once(), is_slow()]).await;
     assert_eq!(fleet.handovers(15).await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_move_waits_until_the_long_attempts_of_another_job_are_over() {
+    let encoder = || {
+        let job = Job::endless("encode", |worker, _| async move {
+            for _ in 0..2 {
+                let _ = worker.attempt("encode a film", sleep(MINUTE * 5)).await;
+            }
+            worker.stopped().await;
+        });
+        job.timeout(HOUR)
+    };
+    let calls = Arc::new(Mutex::new(0));
+    let outbox = || {
+        let calls = calls.clone();
+        let job = Job::every("outbox", SECOND * 10, move |_| {
+            *calls.lock().unwrap() += 1;
+            async {}
+        });
+        job.timeout(TIMEOUT)
+    };
+
+    let jobs = |number| vec![Fault::RoundFails.job(number == 0), encoder(), outbox()];
+    let fleet = Fleet::start(2, jobs).await;
+    assert_eq!(fleet.handovers(10).await, []);
+    assert!(*calls.lock().unwrap() >= 60);
+    assert_eq!(fleet.handovers(2).await.len(), 1);
 }

@@ -126,6 +126,11 @@ impl HangDetector {
         (self.timeout / 10).clamp(MIN_TICK, MAX_TICK)
     }
 
+    /// For how long the oldest running attempt has run without a beat.
+    pub fn oldest_attempt(&self) -> Duration {
+        self.ages.values().copied().max().unwrap_or_default()
+    }
+
     /// Advances the clocks by one tick, and returns the state of a worker that has beaten `beats`
     /// times so far.
     pub(super) fn observe(&mut self, attempts: &Attempts, beats: usize) -> WorkerState {
