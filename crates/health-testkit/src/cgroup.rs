@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 
 use crate::harness::until;
 
-/// A cgroup with a memory limit or a CPU quota. Each test process has at most one of each kind.
+const TOP: &str = "/sys/fs/cgroup";
+
+/// A cgroup with a memory limit or a CPU quota.
 pub struct Cgroup {
     path: PathBuf,
     controller: &'static str,
@@ -31,7 +33,7 @@ impl Cgroup {
         v1_file: &'static str,
         v2_file: &'static str,
     ) -> Self {
-        let v2 = Path::new("/sys/fs/cgroup");
+        let v2 = Path::new(TOP);
         let v1 = v2.join(controller);
         let (top, limit_file) = if v1.join("cgroup.procs").exists() {
             (v1.as_path(), v1_file)
@@ -43,6 +45,31 @@ impl Cgroup {
             controller,
             limit_file,
         }
+    }
+
+    /// Adds `name` to the group's name, for a process that creates several groups of one kind.
+    #[must_use]
+    pub fn named(mut self, name: &str) -> Self {
+        self.path.as_mut_os_string().push(format!("-{name}"));
+        self
+    }
+
+    /// Creates a group without a limit inside this one.
+    #[must_use]
+    pub fn create_child(&self, name: &str) -> Self {
+        // Only version 2 has this file.
+        let controllers = self.path.join("cgroup.subtree_control");
+        if controllers.exists() {
+            fs::write(controllers, format!("+{}", self.controller)).unwrap();
+        }
+
+        let path = self.path.join(name);
+        fs::create_dir(&path).unwrap();
+        Self { path, ..*self }
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
     }
 
     /// Creates the group with a limit. If that is not permitted, says that the test is skipped.
@@ -71,10 +98,37 @@ impl Cgroup {
         self.path.join("cgroup.procs")
     }
 
-    /// Waits until the last process has left, and removes the group.
-    pub fn remove(&self) {
-        until("the group to be left", || {
-            fs::remove_dir(&self.path).is_ok() || !self.path.exists()
-        });
+    /// Moves the process `id` into the group. Like a container runtime, it also moves the process
+    /// into the group that accounts for its CPU time.
+    pub fn join(&self, id: u32) {
+        fs::write(self.processes(), id.to_string()).unwrap();
+        if let Some(accounting) = self.accounting() {
+            fs::create_dir_all(&accounting).unwrap();
+            fs::write(accounting.join("cgroup.procs"), id.to_string()).unwrap();
+        }
     }
+
+    /// In version 1, the `cpuacct` group with the name of this CPU group.
+    fn accounting(&self) -> Option<PathBuf> {
+        let name = self.path.strip_prefix(Path::new(TOP).join("cpu")).ok()?;
+        Some(Path::new(TOP).join("cpuacct").join(name))
+    }
+
+    /// Waits until the last process has left, and removes the group and its children.
+    pub fn remove(&self) {
+        remove(&self.path);
+        if let Some(accounting) = self.accounting() {
+            remove(&accounting);
+        }
+    }
+}
+
+fn remove(group: &Path) {
+    let entries = fs::read_dir(group).into_iter().flatten().flatten();
+    for child in entries.filter(|entry| entry.path().is_dir()) {
+        remove(&child.path());
+    }
+    until("the group to be left", || {
+        fs::remove_dir(group).is_ok() || !group.exists()
+    });
 }

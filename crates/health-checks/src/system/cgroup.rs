@@ -25,7 +25,7 @@ pub(crate) struct GroupMemory {
 
 impl GroupMemory {
     /// Whether a larger part of the limit is used.
-    fn is_fuller_than(self, other: Self) -> bool {
+    pub(super) fn is_fuller_than(self, other: Self) -> bool {
         u128::from(self.used) * u128::from(other.limit)
             > u128::from(other.used) * u128::from(self.limit)
     }
@@ -91,12 +91,34 @@ pub(super) fn fullest_group(root: &Path, machine: u64) -> io::Result<Option<Grou
     Ok(fullest)
 }
 
-/// Like [`fullest_group`], but only the innermost group. The outer ones also hold other services.
-pub(super) fn own_group(root: &Path, machine: u64) -> io::Result<Option<GroupMemory>> {
-    match groups(root, MEMORY)?.first() {
-        Some((directory, version)) => group_memory(directory, *version, machine),
-        None => Ok(None),
+/// The memory of the innermost group, and the lowest limit of all groups that hold this process.
+/// `None` if no limit is below `machine`. The memory of the outer groups does not count, because
+/// they also hold other services.
+///
+/// In version 2, a parent can turn off the accounting of its children. `unaccounted` then measures
+/// the memory.
+pub(super) fn own_group(
+    root: &Path,
+    machine: u64,
+    unaccounted: impl FnOnce() -> io::Result<u64>,
+) -> io::Result<Option<GroupMemory>> {
+    let groups = groups(root, MEMORY)?;
+    let Some((own, version)) = groups.first() else {
+        return Ok(None);
+    };
+
+    // Version 1 reports the lowest limit even if it is that of a group that is not mounted.
+    let stat = read(&own.join("memory.stat"))?;
+    let mut limit = stat_value(&stat, "hierarchical_memory_limit").unwrap_or(machine);
+    for (directory, version) in &groups {
+        limit = group_limit(directory, *version, limit)?;
     }
+    if limit >= machine {
+        return Ok(None);
+    }
+
+    let used = group_usage(own, *version)?.map_or_else(unaccounted, Ok)?;
+    Ok(Some(GroupMemory { used, limit }))
 }
 
 /// The lowest CPU quota of the groups that hold this process, in cores. `None` if no visible group
@@ -131,28 +153,45 @@ fn group_memory(
     version: Version,
     machine: u64,
 ) -> io::Result<Option<GroupMemory>> {
-    let mut limit = machine;
-    for file in version.limit_files() {
-        limit = read_number(directory, file)?.unwrap_or(limit).min(limit);
-    }
+    let limit = group_limit(directory, version, machine)?;
     if limit == machine {
         return Ok(None);
     }
-    let file = version.usage_file();
-    let usage = read_number(directory, file)?
-        .ok_or_else(|| io::Error::other(format!("{file} is not readable")))?;
+    let used = group_usage(directory, version)?
+        .ok_or_else(|| io::Error::other(format!("{} is not readable", version.usage_file())))?;
+    Ok(Some(GroupMemory { used, limit }))
+}
+
+/// The memory limit of one group, or `ceiling` if that is lower.
+fn group_limit(directory: &Path, version: Version, ceiling: u64) -> io::Result<u64> {
+    let mut limit = ceiling;
+    for file in version.limit_files() {
+        limit = read_number(directory, file)?.unwrap_or(limit).min(limit);
+    }
+    Ok(limit)
+}
+
+/// The memory of one group that the kernel cannot reclaim. `None` if the group has no accounting.
+fn group_usage(directory: &Path, version: Version) -> io::Result<Option<u64>> {
+    let Some(usage) = read_number(directory, version.usage_file())? else {
+        return Ok(None);
+    };
     // Version 1 does not report which part of the kernel's memory is reclaimable. Most of it is:
     // the cache of directories grows until the group is at its limit.
     let kernel = read_number(directory, "memory.kmem.usage_in_bytes")?.unwrap_or(0);
     let stat = read(&directory.join("memory.stat"))?;
-    let reclaimable = stat
-        .lines()
-        .filter_map(|line| line.split_once(' '))
-        .filter(|(key, _)| version.reclaimable().contains(key))
-        .filter_map(|(_, bytes)| parse(bytes))
+    let reclaimable = version
+        .reclaimable()
+        .iter()
+        .filter_map(|key| stat_value(&stat, key))
         .fold(kernel, u64::saturating_add);
-    let used = usage.saturating_sub(reclaimable);
-    Ok(Some(GroupMemory { used, limit }))
+    Ok(Some(usage.saturating_sub(reclaimable)))
+}
+
+/// The value of `key` in lines of `key value`.
+fn stat_value(stat: &str, key: &str) -> Option<u64> {
+    stat.lines()
+        .find_map(|line| parse(line.strip_prefix(key)?.strip_prefix(' ')?))
 }
 
 /// The CPU quota of one group, in cores: the CPU time that it may use in each period, divided by
@@ -306,19 +345,46 @@ mod tests {
         machine
     }
 
+    /// The memory and the limit of the own group, for a process that uses 7 bytes.
+    fn own(membership: &str, mount: &str, files: &str) -> Option<(u64, u64)> {
+        let machine = machine_with_process(membership, &[mount], files);
+        let group = own_group(machine.path(), MACHINE, || Ok(7)).unwrap();
+        group.map(|group| (group.used, group.limit))
+    }
+
     #[test]
-    fn the_own_group_ignores_a_full_outer_group() {
+    fn the_own_group_has_the_limit_of_an_outer_group_but_not_its_memory() {
         let files = "sys/fs/cgroup/pods/memory.max = 1000
                      sys/fs/cgroup/pods/memory.current = 990
-                     sys/fs/cgroup/pods/app/memory.max = 500
-                     sys/fs/cgroup/pods/app/memory.current = 100";
-        let limited = GroupMemory {
-            used: 100,
-            limit: 500,
-        };
-        for (membership, own) in [("0::/pods/app", Some(limited)), ("0::/pods/other", None)] {
-            let machine = machine_with_process(membership, &[MOUNT_2], files);
-            assert_eq!(own_group(machine.path(), MACHINE).unwrap(), own);
+                     sys/fs/cgroup/pods/low/memory.max = 500
+                     sys/fs/cgroup/pods/low/memory.current = 100
+                     sys/fs/cgroup/pods/high/memory.max = 2000
+                     sys/fs/cgroup/pods/high/memory.current = 200
+                     sys/fs/cgroup/pods/a/b/memory.max = max
+                     sys/fs/cgroup/pods/a/b/memory.current = 300
+                     sys/fs/cgroup/free/memory.current = 400";
+        for (membership, expected) in [
+            ("0::/pods/low", Some((100, 500))),
+            ("0::/pods/high", Some((200, 1000))),
+            ("0::/pods/a/b", Some((300, 1000))),
+            ("0::/pods/unaccounted", Some((7, 1000))),
+            ("0::/free", None),
+        ] {
+            assert_eq!(own(membership, MOUNT_2, files), expected, "{membership}");
+        }
+    }
+
+    #[test]
+    fn version_1_reports_the_limit_of_an_outer_group_that_is_not_mounted() {
+        let part = "35 31 0:32 /ecs/task/4f /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory";
+        let none = "9223372036854771712";
+        for (inherited, expected) in [("1000", Some((900, 1000))), (none, None)] {
+            let files = format!(
+                "sys/fs/cgroup/memory/memory.limit_in_bytes = {none}
+                 sys/fs/cgroup/memory/memory.usage_in_bytes = 900
+                 sys/fs/cgroup/memory/memory.stat = hierarchical_memory_limit {inherited}"
+            );
+            assert_eq!(own("4:memory:/ecs/task/4f", part, &files), expected);
         }
     }
 
