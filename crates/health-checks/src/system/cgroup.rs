@@ -1,18 +1,23 @@
-//! Reads the memory, the memory limits and the CPU quotas of the cgroups that hold this process.
+//! Reads the memory, the CPU time and the limits of the cgroups that hold this process.
 //!
 //! Supports versions 1 and 2, both at once, and mounts that show a part of the hierarchy. Where
 //! there are no cgroups, there is no limit.
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use health_core::integration::to_f64;
 
 use super::mountinfo::MountInfo;
 
+/// The file that lists the groups of this process.
+const MEMBERSHIP: &str = "proc/self/cgroup";
+
 // The names of the controllers. In version 1, each controller may have a separate hierarchy.
 const MEMORY: &str = "memory";
 const CPU: &str = "cpu";
+const CPU_ACCOUNTING: &str = "cpuacct";
 
 /// The memory of a cgroup that has a limit, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +34,13 @@ impl GroupMemory {
         u128::from(self.used) * u128::from(other.limit)
             > u128::from(other.used) * u128::from(self.limit)
     }
+}
+
+/// The CPU time of all processes that have run in a cgroup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct GroupCpuTime {
+    pub(super) directory: PathBuf,
+    pub(super) used: Duration,
 }
 
 /// Which kind of hierarchy a group is in.
@@ -131,10 +143,38 @@ pub(super) fn cpu_quota(root: &Path) -> io::Result<Option<f64>> {
     Ok(quotas.into_iter().reduce(f64::min))
 }
 
+/// The CPU time of the innermost group that holds this process. `None` if it has no accounting.
+pub(super) fn own_cpu_time(root: &Path) -> io::Result<Option<GroupCpuTime>> {
+    match groups(root, CPU)?.into_iter().next() {
+        Some((_, Version::One)) => accounted_cpu_time(root),
+        Some((directory, Version::Two)) => {
+            let stat = read(&directory.join("cpu.stat"))?;
+            let used = stat_value(&stat, "usage_usec").map(Duration::from_micros);
+            Ok(used.map(|used| GroupCpuTime { directory, used }))
+        }
+        None => Ok(None),
+    }
+}
+
+/// In version 1, another controller counts the CPU time. If its group differs from that of the
+/// quota, it may hold other services.
+fn accounted_cpu_time(root: &Path) -> io::Result<Option<GroupCpuTime>> {
+    let membership = read(&root.join(MEMBERSHIP))?;
+    if group(&membership, Version::One, CPU) != group(&membership, Version::One, CPU_ACCOUNTING) {
+        return Ok(None);
+    }
+    let Some((directory, _)) = groups(root, CPU_ACCOUNTING)?.into_iter().next() else {
+        return Ok(None);
+    };
+
+    let used = read_number(&directory, "cpuacct.usage")?.map(Duration::from_nanos);
+    Ok(used.map(|used| GroupCpuTime { directory, used }))
+}
+
 /// The directories of the visible groups that hold this process, innermost first, in the hierarchy
 /// that has `controller`. If version 1 has a controller, version 2 does not.
 fn groups(root: &Path, controller: &str) -> io::Result<Vec<(PathBuf, Version)>> {
-    let membership = read(&root.join("proc/self/cgroup"))?;
+    let membership = read(&root.join(MEMBERSHIP))?;
     let table = read(&root.join("proc/self/mountinfo"))?;
     let mounts = visible_hierarchies(&table, controller);
     for version in [Version::One, Version::Two] {
@@ -649,6 +689,32 @@ mod tests {
         assert_eq!(cpu_quota(machine.path()).unwrap(), None);
         fs::create_dir_all(machine.path().join("sys/fs/cgroup/app/cpu.max")).unwrap();
         assert!(cpu_quota(machine.path()).is_err());
+    }
+
+    #[test]
+    fn the_cpu_time_is_that_of_the_own_group() {
+        let accounting = "33 31 0:30 / /acct rw - cgroup cgroup rw,cpuacct";
+        let both = "33 31 0:30 / /acct rw - cgroup cgroup rw,cpu,cpuacct";
+        let files = "sys/fs/cgroup/pod/cpu.stat = usage_usec 9000000
+                     sys/fs/cgroup/pod/app/cpu.stat = usage_usec 2000000
+                     acct/pod/cpuacct.usage = 8000000000
+                     acct/pod/app/cpuacct.usage = 1000000000";
+        let same = "2:cpuacct:/pod/app\n1:cpu:/pod/app\n0::/pod";
+        let different = "2:cpuacct:/pod\n1:cpu:/pod/app";
+
+        for (membership, mounts, seconds) in [
+            ("0::/pod/app", &[MOUNT_2][..], Some(2)),
+            ("0::/pod/other", &[MOUNT_2], None),
+            ("1:cpu,cpuacct:/pod/app", &[both], Some(1)),
+            (same, &[MOUNT_CPU, accounting], Some(1)),
+            (same, &[MOUNT_CPU, MOUNT_2], None),
+            (different, &[MOUNT_CPU, accounting], None),
+        ] {
+            let machine = machine_with_process(membership, mounts, files);
+            let time = own_cpu_time(machine.path()).unwrap();
+            let found = time.map(|time| time.used.as_secs());
+            assert_eq!(found, seconds, "{membership}");
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The CPU time of this process, as a fraction of what the process may use.
+//! The CPU time of this service, as a fraction of what the service may use.
 
 use std::io;
 use std::path::Path;
@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use health_core::integration::lock;
 use health_core::{CheckExt, Outcome, Registration};
 
+use super::cgroup::{self, GroupCpuTime};
+use super::process;
 use super::schedule::system_check;
-use super::{cgroup, process};
 use crate::clock;
 use crate::limits::{FRACTIONS, HumanNumber, StatusLimits, percent};
 use crate::validation::{Validated, Validation};
@@ -22,16 +23,18 @@ const INTERVAL: Duration = Duration::from_secs(15);
 /// mostly noise.
 const MIN_WINDOW: Duration = Duration::from_secs(1);
 
-/// Checks how much of its CPU limit this process uses. Use it to notice a service that is
+/// Checks how much of its CPU limit this service uses. Use it to notice a service that is
 /// throttled, or soon will be.
 ///
-/// The check divides the CPU time of all threads since its last run by the time that the process
+/// The check divides the CPU time that the service has used since the last run by the time that it
 /// was allowed to use. The limit is the quota of the process's cgroup (version 1 or 2), such as the
 /// `limits.cpu: 500m` of a container. Of several nested cgroups, the lowest quota applies; a
 /// container usually sees only its own. Without a quota, or if the process has fewer cores than the
 /// quota allows, the limit is the number of cores that its threads may run on.
 ///
-/// Only this process counts, even if it shares the quota with others. To notice that other programs
+/// If the limit is a quota, all processes in the process's own cgroup count, including its child
+/// processes. Other services below a parent cgroup never count, even if they share its quota. If
+/// the limit is the number of cores, only this process counts. To notice that other programs
 /// overload the machine, use [`CpuLoadCheck`](super::CpuLoadCheck), which in turn cannot see a
 /// quota.
 ///
@@ -138,7 +141,7 @@ impl From<CpuUsageCheck> for Registration {
             check.outcome(sample.map(|sample| lock(&meter).record(sample)))
         })
         .interval(INTERVAL)
-        .description("CPU time of this process, compared with its quota or its cores")
+        .description("CPU time of this service, compared with its quota or its cores")
         .validated(validation)
     }
 }
@@ -172,11 +175,13 @@ impl CpuLimit {
 }
 
 /// What one run reads.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Sample {
     at: Instant,
     /// The CPU time since the process started.
     cpu_time: Duration,
+    /// The CPU time of the own cgroup, if the limit is a quota.
+    group: Option<GroupCpuTime>,
     limit: CpuLimit,
 }
 
@@ -184,11 +189,26 @@ impl Sample {
     /// `root` is `/`, or a temporary directory in tests.
     fn read(root: &Path) -> io::Result<Self> {
         let limit = CpuLimit::new(cgroup::cpu_quota(root)?, process::cores()?);
+        let group = match limit.of {
+            "cgroup" => cgroup::own_cpu_time(root)?,
+            _ => None,
+        };
         Ok(Self {
             cpu_time: process::cpu_time()?,
+            group,
             at: clock::real_instant(),
             limit,
         })
+    }
+
+    /// The CPU time of the cgroup if both samples have the same one, or else that of the process.
+    fn cpu_time_since(&self, earlier: &Self) -> Duration {
+        match (&self.group, &earlier.group) {
+            (Some(now), Some(before)) if now.directory == before.directory => {
+                now.used.saturating_sub(before.used)
+            }
+            _ => self.cpu_time.saturating_sub(earlier.cpu_time),
+        }
     }
 }
 
@@ -200,9 +220,9 @@ struct Usage {
 }
 
 impl Usage {
-    fn between(earlier: Sample, later: Sample) -> Self {
+    fn between(earlier: &Sample, later: &Sample) -> Self {
         let elapsed = later.at.saturating_duration_since(earlier.at);
-        let cpu_time = later.cpu_time.saturating_sub(earlier.cpu_time);
+        let cpu_time = later.cpu_time_since(earlier);
         // It is not known when a limit changed. The lower one could make permitted usage look like
         // throttling.
         let limit = if earlier.limit.cores > later.limit.cores {
@@ -238,9 +258,9 @@ impl Meter {
     /// A sample that comes too early leaves the baseline as it is. Otherwise frequent runs would
     /// never complete a window.
     fn record(&mut self, sample: Sample) -> Option<Usage> {
-        let baseline = *self.baseline.get_or_insert(sample);
+        let baseline = self.baseline.get_or_insert_with(|| sample.clone());
         if sample.at.saturating_duration_since(baseline.at) >= MIN_WINDOW {
-            self.usage = Some(Usage::between(baseline, sample));
+            self.usage = Some(Usage::between(baseline, &sample));
             self.baseline = Some(sample);
         }
         self.usage
@@ -299,10 +319,35 @@ mod tests {
             let usage = meter.record(Sample {
                 at: start + Duration::from_millis(at_ms),
                 cpu_time: Duration::from_millis(cpu_ms),
+                group: None,
                 limit: quota(cores),
             });
             let found = usage.map(|usage| percent(usage.fraction()));
             assert_eq!(found, used_percent, "at {at_ms} ms");
+        }
+    }
+
+    #[test]
+    fn the_time_of_a_cgroup_counts_while_the_process_stays_in_it() {
+        let sample = |process, group: Option<(&str, u64)>| Sample {
+            at: clock::instant(),
+            cpu_time: Duration::from_secs(process),
+            group: group.map(|(directory, seconds)| GroupCpuTime {
+                directory: directory.into(),
+                used: Duration::from_secs(seconds),
+            }),
+            limit: quota(1.0),
+        };
+
+        for (before, after, seconds) in [
+            (Some(("a", 100)), Some(("a", 105)), 5),
+            (Some(("a", 100)), Some(("a", 0)), 0),
+            (Some(("a", 100)), Some(("b", 900)), 1),
+            (None, Some(("a", 900)), 1),
+            (Some(("a", 100)), None, 1),
+        ] {
+            let used = sample(8, after).cpu_time_since(&sample(7, before));
+            assert_eq!(used.as_secs(), seconds, "{before:?}, {after:?}");
         }
     }
 
