@@ -15,6 +15,7 @@ mod process;
 mod schedule;
 mod space;
 mod writable;
+mod zfs;
 
 pub use cpu_load::CpuLoadCheck;
 pub use cpu_usage::CpuUsageCheck;
