@@ -16,6 +16,7 @@ pub mod client;
 mod expectation;
 mod http_check;
 mod redirect;
+mod reported_status;
 
 pub use certificate_check::CertificateCheck;
 pub use http_check::HttpCheck;

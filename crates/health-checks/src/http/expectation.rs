@@ -7,34 +7,28 @@ use memchr::memmem;
 use reqwest::header::{HeaderMap, HeaderName};
 
 use super::client::BufferedResponse;
+use super::reported_status;
 
-/// The expected status, headers and body of a response.
-#[derive(Clone)]
+/// What the user expects of a response.
+#[derive(Clone, Default)]
 pub(super) struct Expectation {
-    pub(super) statuses: BTreeSet<u16>,
+    /// `None` stands for 200 to 299.
+    pub(super) statuses: Option<BTreeSet<u16>>,
     pub(super) headers: Vec<(HeaderName, String)>,
     pub(super) body: Vec<Vec<u8>>,
 }
 
-impl Default for Expectation {
-    fn default() -> Self {
-        Self {
-            statuses: (200..=299).collect(),
-            headers: Vec::new(),
-            body: Vec::new(),
-        }
-    }
-}
-
 impl Expectation {
     /// `message` says what was requested and received, as in `GET http://host returned 200`.
+    /// `is_diverted` is whether the service's client was redirected to another server.
     pub(super) fn outcome(
         &self,
         message: &str,
         response: &BufferedResponse,
+        is_diverted: bool,
         is_verified: bool,
     ) -> Outcome {
-        let outcome = match self.mismatch(response) {
+        let outcome = match self.mismatch(response, is_diverted) {
             Some(mismatch) => Outcome::unhealthy(format!("{message}, {mismatch}")),
             None if is_verified => Outcome::new(Status::Healthy, message.to_owned()),
             None => Outcome::degraded(format!("{message}, but its certificate is not verified")),
@@ -45,9 +39,20 @@ impl Expectation {
             .detail_if_known("body_truncated", response.is_truncated.then_some(true))
     }
 
-    fn mismatch(&self, response: &BufferedResponse) -> Option<String> {
-        if !self.statuses.contains(&response.status.as_u16()) {
-            return Some(format!("expected {}", ranges(&self.statuses)));
+    fn is_explicit(&self) -> bool {
+        self.statuses.is_some() || !self.headers.is_empty() || !self.body.is_empty()
+    }
+
+    fn mismatch(&self, response: &BufferedResponse, is_diverted: bool) -> Option<String> {
+        match &self.statuses {
+            Some(statuses) if !statuses.contains(&response.status.as_u16()) => {
+                return Some(format!("expected {}", ranges(statuses)));
+            }
+            None if !response.status.is_success() => return Some("expected 200 to 299".into()),
+            _ => {}
+        }
+        if !self.is_explicit() {
+            return hidden_failure(response, is_diverted);
         }
 
         let missing = self
@@ -70,6 +75,15 @@ impl Expectation {
             Some("without the expected text in its body".into())
         }
     }
+}
+
+/// Why a response with a successful status code is a failure, if it is one.
+fn hidden_failure(response: &BufferedResponse, is_diverted: bool) -> Option<String> {
+    if is_diverted {
+        return Some("which is another origin".into());
+    }
+    let status = reported_status::failure(&response.body)?;
+    Some(format!("but reports the status `{status}`"))
 }
 
 /// Formats statuses as in `200 to 299, 401`.
@@ -150,7 +164,7 @@ mod tests {
                 ", without the expected header `etag`",
             ),
         ] {
-            let outcome = expectation.outcome("GET", &response, true);
+            let outcome = expectation.outcome("GET", &response, false, true);
             assert_eq!(outcome.message(), format!("GET{mismatch}"));
             let status = match mismatch {
                 "" => Status::Healthy,

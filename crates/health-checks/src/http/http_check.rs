@@ -12,6 +12,7 @@ use reqwest::{Method, Request, Url};
 
 use super::client::{self, BufferedResponse, Client, shown};
 use super::expectation::Expectation;
+use super::redirect;
 use crate::clock;
 use crate::endpoint::is_name;
 use crate::net::connect::{deadline, failed};
@@ -35,8 +36,16 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 
 /// Checks that a URL responds as expected. Use it for an HTTP API that the service depends on.
 ///
-/// The check is healthy if the response has the expected status (200 to 299 by default), headers
-/// and body. Otherwise it is unhealthy. With [`Tls::not_verified`] it is at best degraded.
+/// By default, the check is healthy if the status code is 200 to 299, with two exceptions:
+///
+/// - The body is a JSON object whose own `status` is `down`, `out_of_service`, `fail`, `error` or
+///   `unhealthy`, in upper or lower case.
+/// - The [service's client](Self::with_client) was redirected to another origin, such as that of a
+///   login page. An upgrade to HTTPS on the same host is accepted, unless it names another port.
+///
+/// If you set an expectation of the [status](Self::expect_statuses), a
+/// [header](Self::header_contains) or the [body](Self::body_contains), neither exception applies.
+/// Any other response is unhealthy. With [`Tls::not_verified`] the check is at best degraded.
 ///
 /// - **The default client** speaks HTTP/1.1, opens a new connection for each run, and uses no
 ///   proxy. [`with_client`](Self::with_client) uses the service's client instead.
@@ -181,7 +190,7 @@ impl HttpCheck {
     /// ```
     pub fn expect_statuses(self, statuses: impl IntoIterator<Item = u16>) -> Self {
         self.update(|exchange| {
-            exchange.expectation.statuses = statuses.into_iter().collect();
+            exchange.expectation.statuses = Some(statuses.into_iter().collect());
             Ok(())
         })
     }
@@ -199,11 +208,12 @@ impl HttpCheck {
     }
 
     /// Requires `text` in the part of the response body that is [read](Self::max_body_bytes). Use
-    /// it for a server that responds with 200 even if it is unhealthy. Each call adds a
-    /// requirement.
+    /// it for a server that responds with 200 even if it is unhealthy, and says so in a format that
+    /// the check does not [recognize](Self). Each call adds a requirement.
     ///
     /// The text may occur anywhere, so `"status":"ok"` also matches a healthy part nested in a
-    /// failed report. For JSON, write a [custom check](health_core::check_fn) that parses the body.
+    /// failed report. To test a JSON field other than the top-level `status`, write a
+    /// [custom check](health_core::check_fn) that parses the body.
     pub fn body_contains(self, text: impl Into<Vec<u8>>) -> Self {
         self.update(|exchange| {
             exchange.expectation.body.push(text.into());
@@ -333,8 +343,12 @@ impl Exchange {
             HttpClient::Own(client) => (client.tls.detail(), client.tls.is_verified()),
             HttpClient::Lent(_) => ("as configured", true),
         };
+        // The default client follows a redirect only if the user has asked for that.
+        let is_diverted = matches!(self.client, HttpClient::Lent(_))
+            && redirect::has_left(self.request.url(), &response.url);
+
         self.expectation
-            .outcome(&message, response, is_verified)
+            .outcome(&message, response, is_diverted, is_verified)
             .detail("tls", tls)
             .detail_if_known(
                 "remote_address",

@@ -5,6 +5,8 @@ use std::io;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, LOCATION};
 use reqwest::{Method, Request, StatusCode, Url};
 
+use super::client::shown;
+
 /// The URL to which a response for `url` redirects; `None` if the response is not a redirect.
 pub(super) fn target(
     url: &Url,
@@ -47,6 +49,15 @@ pub(super) fn follow(
     Ok(request)
 }
 
+/// Whether a response from `origin` to a request for `url` comes from another server. An upgrade to
+/// HTTPS stays with the server.
+pub(super) fn has_left(url: &Url, origin: &str) -> bool {
+    let mut upgraded = url.clone();
+    // This fails only for a URL that is neither `http` nor `https`.
+    let _ = upgraded.set_scheme("https");
+    origin != shown(url) && origin != shown(&upgraded)
+}
+
 /// Whether the next request is a `GET`, as in browsers (RFC 9110 section 15.4).
 fn becomes_get(status: StatusCode, method: &Method) -> bool {
     match status.as_u16() {
@@ -87,6 +98,21 @@ mod tests {
         }
         let url = "http://a/".parse().unwrap();
         assert!(target(&url, StatusCode::FOUND, &HeaderMap::new()).is_none());
+    }
+
+    #[test]
+    fn only_an_upgrade_to_https_stays_with_the_server() {
+        for (url, origin, expected) in [
+            ("http://u:p@a/x", "http://a", false),
+            ("http://a/x", "https://a", false),
+            ("http://a:8080/x", "https://a:8080", false),
+            ("http://a/x", "https://a:8443", true),
+            ("https://a/x", "http://a", true),
+            ("https://a/x", "https://login.a", true),
+        ] {
+            let found = has_left(&url.parse().unwrap(), origin);
+            assert_eq!(found, expected, "{url} to {origin}");
+        }
     }
 
     #[test]

@@ -100,6 +100,30 @@ async fn the_response_determines_the_status() {
 }
 
 #[tokio::test]
+async fn a_reported_failure_is_unhealthy_unless_an_expectation_is_set() {
+    let server = nginx::plain(
+        r#"location /down { return 200 '{"status":"DOWN"}'; }
+           location /up { return 200 '{"cache":{"status":"DOWN"},"status":"UP"}'; }"#,
+    );
+    let down = || http(server.port, "/down");
+
+    for check in [down(), down().max_body_bytes(16)] {
+        let state = run_once(check).await;
+        assert_unhealthy(&state, "returned 200, but reports the status `DOWN`");
+    }
+
+    for check in [
+        http(server.port, "/up"),
+        down().expect_status(200),
+        down().expect_statuses(200..=299),
+        down().body_contains("status"),
+        down().header_contains("server", "nginx"),
+    ] {
+        assert_healthy(&run_once(check).await);
+    }
+}
+
+#[tokio::test]
 async fn all_requirements_apply_together() {
     let port = raw::serve_text(
         "HTTP/1.1 200 OK\r\nx-role: cache\r\nx-role: primary\r\ncontent-length: 6\r\n\r\ndb: ok",

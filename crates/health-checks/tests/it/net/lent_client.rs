@@ -119,6 +119,26 @@ async fn its_redirects_and_its_pool_are_used() {
     monitored.stop().await;
 }
 
+#[tokio::test]
+async fn a_redirect_to_another_origin_is_unhealthy_unless_an_expectation_is_set() {
+    let login = nginx::plain("location / { return 200 'please log in'; }");
+    let api = nginx::plain("location / { return 302 http://127.0.0.1:$arg_port/; }");
+    let url = format!("{}?port={}", local(api.port), login.port);
+    let lent = || check(builder(), &url);
+
+    let words = format!("200 at http://127.0.0.1:{}, which is another", login.port);
+    assert_unhealthy(&run_once(lent()).await, &words);
+    assert_unhealthy(&run_once(lent().body_contains("pong")).await, "text");
+
+    for explicit in [
+        lent().expect_status(200),
+        lent().body_contains("log in"),
+        HttpCheck::new(&url).max_redirects(1),
+    ] {
+        assert_healthy(&run_once(explicit).await);
+    }
+}
+
 #[test]
 fn options_of_the_default_client_are_refused() {
     let lent = || check(builder(), "https://localhost/");
