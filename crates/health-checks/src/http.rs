@@ -14,6 +14,7 @@ mod chain;
 #[doc(hidden)]
 pub mod client;
 mod expectation;
+mod handshake;
 mod http_check;
 mod redirect;
 mod reported_status;

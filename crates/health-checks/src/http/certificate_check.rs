@@ -2,24 +2,20 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use async_trait::async_trait;
 use health_core::integration::text::trim;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
-use tokio::io::AsyncWriteExt as _;
-use tokio::time::timeout_at;
-use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{CertificateError, Error as TlsError};
 
 use super::certificate::{Certificate, date, days_between, unix_time};
-use super::chain;
+use super::{chain, handshake};
 use crate::clock;
 use crate::endpoint::{Endpoint, Quoted, is_name};
 use crate::limits::StatusLimits;
-use crate::net::connect::{connect, deadline, failed, timed_out};
+use crate::net::connect::{connect, deadline, failed};
 use crate::resolver::Resolver;
 use crate::tls::{self, Tls};
 use crate::validation::require;
@@ -42,6 +38,9 @@ const MAX_DAYS: f64 = 3650.0;
 /// The whole chain counts: the server's certificate, the intermediate ones that it needs, and the
 /// trusted root. With [`Tls::with_config`] and [`Tls::not_verified`], the roots are not known; then
 /// only the server's certificate and that of its issuer count.
+///
+/// The check needs no client certificate. A server that requires one proves its own first, and the
+/// check judges that even if the server then refuses the client.
 ///
 /// `STARTTLS` is not supported.
 ///
@@ -94,8 +93,8 @@ impl CertificateCheck {
         self
     }
 
-    /// Sets the TLS settings, for a server with a private authority or one that requires a client
-    /// certificate. By default the check trusts the system's root certificates.
+    /// Sets the TLS settings, for a server with a private authority. By default the check trusts
+    /// the system's root certificates.
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = tls;
         self
@@ -124,7 +123,7 @@ impl CertificateCheck {
         tls: &Tls,
         deadline: Instant,
     ) -> io::Result<(Vec<CertificateDer<'static>>, SocketAddr)> {
-        let connector = TlsConnector::from(Arc::new(tls.probe_config()?));
+        let config = tls.probe_config()?;
         let endpoint = self.endpoint.clone().map_err(io::Error::other)?;
         let name = match &self.server_name {
             Some(name) => name.clone().map_err(io::Error::other)?,
@@ -133,14 +132,8 @@ impl CertificateCheck {
         let name = ServerName::try_from(name).map_err(io::Error::other)?;
 
         let (stream, remote) = connect(&self.resolver, &endpoint, |_| {}, deadline).await?;
-        let mut session = timeout_at(deadline.into(), connector.connect(name, stream))
-            .await
-            .map_err(|_| timed_out("the TLS handshake timed out"))??;
-        // Some servers log connections that are closed without `close_notify`.
-        let _ = timeout_at(deadline.into(), session.shutdown()).await;
-
-        let presented = session.get_ref().1.peer_certificates().unwrap_or_default();
-        Ok((presented.to_vec(), remote))
+        let presented = handshake::certificates(config, name, stream, deadline).await?;
+        Ok((presented, remote))
     }
 
     /// The outcome of a failed handshake. rustls does not say which certificate has invalid dates,

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use health_checks::http::HttpCheck;
+use health_checks::http::{CertificateCheck, HttpCheck};
 use health_checks::tls::{ClientCertificate, Tls};
 use health_core::CheckStatus;
 
@@ -10,9 +10,10 @@ use super::{assert_healthy, assert_unhealthy, nginx, run_once};
 use crate::authority::{Authority, Identity};
 use crate::server::Server;
 
-/// `openssl s_server`, which refuses a client without a certificate during the TLS handshake.
-fn strict(authority: &Authority, version: &'static str) -> Server {
-    let identity = authority.issue("localhost", 60);
+/// `openssl s_server`, which refuses a client without a certificate during the TLS handshake. Its
+/// own certificate is valid for `days`.
+fn strict(authority: &Authority, version: &'static str, days: i32) -> Server {
+    let identity = authority.issue("localhost", days);
     let root = authority.root.clone();
     Server::start(move |directory, port| {
         let pem = format!("{}{}", identity.certificate, identity.key);
@@ -55,11 +56,42 @@ async fn the_alert_of_a_server_that_refuses_the_client_is_quoted() {
         ("-tls1_2", "HandshakeFailure"),
         ("-tls1_3", "CertificateRequired"),
     ] {
-        let server = strict(&authority, version);
+        let server = strict(&authority, version, 60);
         assert_unhealthy(&run_once(check(server.port, &tls)).await, alert);
         assert_healthy(&run_once(check(server.port, &known)).await);
         let state = run_once(check(server.port, &unknown)).await;
         assert_unhealthy(&state, "received fatal alert: UnknownCA");
+    }
+}
+
+#[tokio::test]
+async fn the_certificate_of_a_server_that_refuses_the_client_is_judged() {
+    let authority = Authority::new();
+    let untrusted = Authority::named("Another Root");
+    let tls = Tls::with_roots_pem(&authority.root).unwrap();
+    let check = |server: &Server, tls: &Tls| {
+        CertificateCheck::new(&format!("localhost:{}", server.port)).tls(tls.clone())
+    };
+
+    for version in ["-tls1_2", "-tls1_3"] {
+        let server = strict(&authority, version, 60);
+        for tls in [
+            tls.clone(),
+            Tls::with_config(tls.client_config().unwrap().into()),
+            with(&tls, &authority.issue("client", 60)),
+            with(&tls, &untrusted.issue("client", 60)),
+        ] {
+            assert_healthy(&run_once(check(&server, &tls)).await);
+        }
+
+        let other_roots = Tls::with_roots_pem(&untrusted.root).unwrap();
+        let state = run_once(check(&server, &other_roots)).await;
+        assert_unhealthy(&state, "UnknownIssuer");
+        let state = run_once(check(&server, &tls).server_name("other.example")).await;
+        assert_unhealthy(&state, "not valid for name");
+
+        let expired = strict(&authority, version, -4);
+        assert_unhealthy(&run_once(check(&expired, &tls)).await, "expired 4");
     }
 }
 

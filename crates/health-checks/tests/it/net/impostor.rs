@@ -5,20 +5,29 @@ use std::io::{Read as _, Write as _};
 use std::process::Command;
 use std::sync::Arc;
 
-use health_checks::http::HttpCheck;
+use health_checks::http::{CertificateCheck, HttpCheck};
 use health_checks::tls::{Tls, rustls};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ServerConfig, ServerConnection, StreamOwned, SupportedProtocolVersion};
+use rustls::{
+    RootCertStore, ServerConfig, ServerConnection, StreamOwned, SupportedProtocolVersion,
+};
 
-use super::{assert_unhealthy, raw, run_once};
+use super::{assert_healthy, assert_unhealthy, raw, run_once};
 use crate::authority::{Authority, Identity, self_signed};
 
-/// Starts a server that presents `certificate` and signs with `key`, even if they do not belong
-/// together. Returns its URL.
-fn serve(version: &'static SupportedProtocolVersion, certificate: &str, key: &str) -> String {
+/// Configures a server that presents `certificate` and signs with `key`, even if they do not belong
+/// together.
+fn config(
+    version: &'static SupportedProtocolVersion,
+    certificate: &str,
+    key: &str,
+    clients: Arc<dyn ClientCertVerifier>,
+) -> Arc<ServerConfig> {
     let provider = rustls::crypto::ring::default_provider();
     let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
@@ -27,17 +36,18 @@ fn serve(version: &'static SupportedProtocolVersion, certificate: &str, key: &st
     let config = ServerConfig::builder_with_provider(provider.into())
         .with_protocol_versions(&[version])
         .unwrap()
-        .with_no_client_auth()
+        .with_client_cert_verifier(clients)
         .with_cert_resolver(Arc::new(identity));
+    Arc::new(config)
+}
 
-    let config = Arc::new(config);
-    let port = raw::serve(move |stream| {
+fn serve(config: Arc<ServerConfig>) -> u16 {
+    raw::serve(move |stream| {
         let session = ServerConnection::new(config.clone()).unwrap();
         let mut stream = StreamOwned::new(session, stream);
         let _ = stream.read(&mut [0; 4096]);
         let _ = stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n");
-    });
-    format!("https://localhost:{port}/")
+    })
 }
 
 /// A self-signed certificate without extensions. OpenSSL before 3.2 gives it X.509 version 1.
@@ -71,8 +81,9 @@ async fn a_server_must_have_the_key_of_its_certificate() {
     ] {
         for version in [&TLS12, &TLS13] {
             let check = |key| {
-                let url = serve(version, &identity.certificate, key);
-                HttpCheck::new(&url).tls(tls.clone())
+                let clients = WebPkiClientVerifier::no_client_auth();
+                let port = serve(config(version, &identity.certificate, key, clients));
+                HttpCheck::new(&format!("https://localhost:{port}/")).tls(tls.clone())
             };
             let genuine = run_once(check(&identity.key)).await;
             assert!(genuine.message().contains("returned 204"), "{genuine:?}");
@@ -80,4 +91,51 @@ async fn a_server_must_have_the_key_of_its_certificate() {
             assert_unhealthy(&run_once(check(&other_key)).await, "BadSignature");
         }
     }
+}
+
+#[tokio::test]
+async fn a_failed_handshake_is_excused_only_by_the_key_and_a_request_for_a_certificate() {
+    let authority = Authority::new();
+    let identity = authority.issue("localhost", 60);
+    let check = |port| {
+        let tls = Tls::with_roots_pem(&authority.root).unwrap();
+        CertificateCheck::new(&format!("localhost:{port}")).tls(tls)
+    };
+    let config = |key, clients| config(&TLS12, &identity.certificate, key, clients);
+
+    let mut roots = RootCertStore::empty();
+    let root = CertificateDer::from_pem_slice(authority.root.as_bytes()).unwrap();
+    roots.add(root).unwrap();
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let known = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
+    let known = known.build().unwrap();
+
+    let genuine = serve(config(&identity.key, known.clone()));
+    assert_healthy(&run_once(check(genuine)).await);
+
+    let other_key = self_signed("localhost").key;
+    let impostor = serve(config(&other_key, known.clone()));
+    assert_unhealthy(&run_once(check(impostor)).await, "BadSignature");
+
+    let silent_refusal = serve_and_hang_up(config(&identity.key, known));
+    assert_healthy(&run_once(check(silent_refusal)).await);
+
+    let broken = serve_and_hang_up(config(
+        &identity.key,
+        WebPkiClientVerifier::no_client_auth(),
+    ));
+    assert_unhealthy(&run_once(check(broken)).await, "cannot verify");
+}
+
+/// Starts a server that closes the connection after it has responded to the client's hello.
+fn serve_and_hang_up(config: Arc<ServerConfig>) -> u16 {
+    raw::serve(move |mut stream| {
+        let mut session = ServerConnection::new(config.clone()).unwrap();
+        while !session.wants_write() && session.read_tls(&mut stream).unwrap() > 0 {
+            session.process_new_packets().unwrap();
+        }
+        while session.wants_write() {
+            session.write_tls(&mut stream).unwrap();
+        }
+    })
 }
