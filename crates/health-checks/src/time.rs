@@ -1,5 +1,6 @@
 //! The drift of this machine's clock, measured against NTP servers.
 
+mod history;
 mod sntp;
 
 use std::error::Error as _;
@@ -13,6 +14,7 @@ use health_core::integration::lock;
 use health_core::integration::text::trim;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 
+use self::history::History;
 use self::sntp::{ClockSample, SntpError};
 use crate::clock;
 use crate::duration::HumanDuration;
@@ -47,6 +49,10 @@ const RESERVE: Duration = Duration::from_millis(100);
 /// **Public servers** need care. The interval is at least 15 s. A server that asks for fewer
 /// requests is not queried for an hour, and one that denies its service for a day. Use your own or
 /// your provider's servers where you can.
+///
+/// If the majority is missing only because servers have asked for fewer requests, the check is
+/// degraded for that hour. It is unhealthy if the next query fails too, or if the latest
+/// measurements were unhealthy.
 ///
 /// The check is registered as `ntp-drift`, and runs every 5 min with a jitter of 30 s and a timeout
 /// of 5 s. Its details are `drift_ms` (positive if this clock is ahead), `uncertainty_ms`,
@@ -92,7 +98,12 @@ impl NtpDriftCheck {
         self
     }
 
-    fn outcome(&self, results: Vec<(&str, Result<ClockSample, SntpError>)>) -> Outcome {
+    /// `excused` are the servers that have asked for fewer requests once, with their last samples.
+    fn outcome(
+        &self,
+        results: Vec<(&str, Result<ClockSample, SntpError>)>,
+        excused: &[(&str, Option<ClockSample>)],
+    ) -> Outcome {
         let servers = results.len();
         let mut answers = Vec::new();
         let mut failed = Vec::new();
@@ -110,11 +121,16 @@ impl NtpDriftCheck {
         let mut outcome = if answers.len() * 2 > servers {
             self.judge(&answers)
         } else {
-            Outcome::unhealthy(format!(
+            let message = format!(
                 "{} of {servers} NTP servers responded; more than half are required ({})",
                 answers.len(),
                 failed.join(", ")
-            ))
+            );
+            if (answers.len() + excused.len()) * 2 > servers {
+                self.rate_limited(message, &answers, excused)
+            } else {
+                Outcome::unhealthy(message)
+            }
         };
 
         outcome = outcome
@@ -127,6 +143,27 @@ impl NtpDriftCheck {
             outcome = outcome.with_error(errors.join("; "));
         }
         outcome
+    }
+
+    /// The verdict if only rate limits prevent a majority. They must not hide a known drift.
+    fn rate_limited(
+        &self,
+        message: String,
+        answers: &[(&str, ClockSample)],
+        excused: &[(&str, Option<ClockSample>)],
+    ) -> Outcome {
+        let earlier = excused
+            .iter()
+            .filter_map(|(server, sample)| Some((*server, (*sample)?)));
+        let latest: Vec<_> = answers.iter().copied().chain(earlier).collect();
+
+        if !latest.is_empty()
+            && let known = self.judge(&latest)
+            && known.status() == Status::Unhealthy
+        {
+            return Outcome::unhealthy(format!("{message}; last measured: {}", known.message()));
+        }
+        Outcome::degraded(message)
     }
 
     /// The verdict on the median of `answers`, of which there is at least one.
@@ -224,7 +261,8 @@ impl Check for NtpDriftCheck {
         let deadline = clock::shortly_before(clock::instant(), cx.deadline(), RESERVE);
         let results = join_all(servers.iter().map(|server| server.query(deadline))).await;
         let names = servers.iter().map(|server| server.name.as_str());
-        self.outcome(names.zip(results).collect())
+        let excused: Vec<_> = servers.iter().filter_map(NtpServer::excused).collect();
+        self.outcome(names.zip(results).collect(), &excused)
     }
 
     fn validate(&self) -> Result<(), BoxError> {
@@ -243,8 +281,7 @@ struct NtpServer {
     name: String,
     endpoint: Endpoint,
     resolver: Resolver,
-    /// When it may be queried again, if it denied or limited earlier requests.
-    paused_until: Mutex<Option<Instant>>,
+    history: Mutex<History>,
 }
 
 impl NtpServer {
@@ -258,24 +295,25 @@ impl NtpServer {
             name: text.to_owned(),
             endpoint: endpoint?,
             resolver: Resolver::default(),
-            paused_until: Mutex::default(),
+            history: Mutex::default(),
         })
     }
 
     async fn query(&self, deadline: Instant) -> Result<ClockSample, SntpError> {
-        let paused = *lock(&self.paused_until);
-        if paused.is_some_and(|end| clock::instant() < end) {
+        if lock(&self.history).is_paused(clock::instant()) {
             return Err(SntpError::Paused);
         }
 
         let result = sntp::query(&self.endpoint, &self.resolver, deadline).await;
-        let pause = match result {
-            Err(SntpError::TooManyRequests) => Some(Duration::from_secs(3600)),
-            Err(SntpError::Denied) => Some(Duration::from_secs(24 * 3600)),
-            _ => None,
-        };
-        *lock(&self.paused_until) = pause.map(|pause| clock::instant() + pause);
+        lock(&self.history).record(&result, clock::instant());
         result
+    }
+
+    /// The name and the last sample, if the server's rate limit is excused.
+    fn excused(&self) -> Option<(&str, Option<ClockSample>)> {
+        let history = lock(&self.history);
+        let last = (self.name.as_str(), history.last_sample());
+        history.is_excused().then_some(last)
     }
 }
 
@@ -298,7 +336,7 @@ mod tests {
             let result = (!offset.is_nan()).then_some(answer);
             (name.as_str(), result.ok_or(SntpError::Timeout))
         });
-        check.outcome(results.collect())
+        check.outcome(results.collect(), &[])
     }
 
     #[test]

@@ -37,6 +37,11 @@ pub(super) struct FakeNtpServer {
 
 impl FakeNtpServer {
     pub(super) fn start(answers: Reply) -> Self {
+        Self::in_turn(vec![answers])
+    }
+
+    /// Starts a server that treats each request as the next of `replies` says, in a cycle.
+    pub(super) fn in_turn(replies: Vec<Reply>) -> Self {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let address = socket.local_addr().unwrap();
         let (requests, stopped) = (
@@ -46,7 +51,7 @@ impl FakeNtpServer {
         let (count, end) = (Arc::clone(&requests), Arc::clone(&stopped));
         let thread = std::thread::spawn(move || {
             let mut buffer = [0; 512];
-            loop {
+            for answers in replies.into_iter().cycle() {
                 let (length, client) = socket.recv_from(&mut buffer).unwrap();
                 if end.load(Ordering::SeqCst) {
                     return;

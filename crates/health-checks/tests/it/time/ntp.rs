@@ -91,7 +91,6 @@ async fn an_invalid_answer_does_not_count_and_has_a_reason() {
     // All cases run at the same time, because some wait for a timeout.
     let mut cases = tokio::task::JoinSet::new();
     for (answers, reason) in [
-        (Reply::Kiss(*b"RATE"), "kiss code RATE"),
         (Reply::Kiss(*b"DENY"), "denies access"),
         (Reply::Unsynchronized, "not synchronized"),
         (Reply::Silent, "no response in time"),
@@ -169,6 +168,53 @@ async fn after_a_kiss_of_death_the_server_is_not_queried() {
             }
         }
         monitored.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn one_rate_limit_only_degrades_the_check() {
+    use CheckStatus::{Degraded, Healthy, Unhealthy};
+    const RATE: Reply = Reply::Kiss(*b"RATE");
+    const DENY: Reply = Reply::Kiss(*b"DENY");
+    const RIGHT: Reply = Reply::Ahead(0);
+    const WRONG: Reply = Reply::Ahead(7_200_000);
+
+    for hours in [
+        &[(RATE, Degraded), (RIGHT, Healthy), (RATE, Degraded)][..],
+        &[(RATE, Degraded), (RATE, Unhealthy), (RIGHT, Healthy)],
+        &[(RATE, Degraded), (DENY, Unhealthy)],
+        &[(WRONG, Unhealthy), (RATE, Unhealthy)],
+    ] {
+        let replies = hours.iter().map(|(reply, _)| *reply);
+        let servers = [FakeNtpServer::in_turn(replies.collect())];
+        let check = drift(&servers).min_interval(Duration::from_secs(1000 * 3_600));
+        let monitored = Monitored::start(check);
+
+        for (reply, status) in hours {
+            let mut state = monitored.run_now().await;
+            assert_eq!(state.status(), *status, "{hours:?}: {state:?}");
+
+            // The status lasts while the server is not queried.
+            if let Reply::Kiss(_) = reply {
+                state = monitored.run_now().await;
+                assert_eq!(state.status(), *status, "{hours:?}: {state:?}");
+            }
+            pass(Duration::from_secs(3_600)).await;
+        }
+        monitored.stop().await;
+    }
+
+    for (replies, status) in [
+        (&[RATE, RIGHT][..], Degraded),
+        (&[RATE, RATE, RIGHT], Degraded),
+        (&[RATE, RIGHT, RIGHT], Healthy),
+        (&[RATE, WRONG], Unhealthy),
+        (&[RATE, DENY, DENY], Unhealthy),
+    ] {
+        let state = run(replies).await;
+        assert_eq!(state.status(), status, "{replies:?}: {state:?}");
+        let failed = &state.details().unwrap()["failed"];
+        assert!(failed[0].as_str().unwrap().contains("kiss code RATE"));
     }
 }
 
