@@ -14,8 +14,10 @@ mod chain;
 #[doc(hidden)]
 pub mod client;
 mod expectation;
+mod handshake;
 mod http_check;
 mod redirect;
+mod reported_status;
 
 pub use certificate_check::CertificateCheck;
 pub use http_check::HttpCheck;

@@ -1,18 +1,23 @@
-//! Reads the memory, the memory limits and the CPU quotas of the cgroups that hold this process.
+//! Reads the memory, the CPU time and the limits of the cgroups that hold this process.
 //!
 //! Supports versions 1 and 2, both at once, and mounts that show a part of the hierarchy. Where
 //! there are no cgroups, there is no limit.
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use health_core::integration::to_f64;
 
 use super::mountinfo::MountInfo;
 
+/// The file that lists the groups of this process.
+const MEMBERSHIP: &str = "proc/self/cgroup";
+
 // The names of the controllers. In version 1, each controller may have a separate hierarchy.
 const MEMORY: &str = "memory";
 const CPU: &str = "cpu";
+const CPU_ACCOUNTING: &str = "cpuacct";
 
 /// The memory of a cgroup that has a limit, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,10 +30,17 @@ pub(crate) struct GroupMemory {
 
 impl GroupMemory {
     /// Whether a larger part of the limit is used.
-    fn is_fuller_than(self, other: Self) -> bool {
+    pub(super) fn is_fuller_than(self, other: Self) -> bool {
         u128::from(self.used) * u128::from(other.limit)
             > u128::from(other.used) * u128::from(self.limit)
     }
+}
+
+/// The CPU time of all processes that have run in a cgroup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct GroupCpuTime {
+    pub(super) directory: PathBuf,
+    pub(super) used: Duration,
 }
 
 /// Which kind of hierarchy a group is in.
@@ -91,12 +103,34 @@ pub(super) fn fullest_group(root: &Path, machine: u64) -> io::Result<Option<Grou
     Ok(fullest)
 }
 
-/// Like [`fullest_group`], but only the innermost group. The outer ones also hold other services.
-pub(super) fn own_group(root: &Path, machine: u64) -> io::Result<Option<GroupMemory>> {
-    match groups(root, MEMORY)?.first() {
-        Some((directory, version)) => group_memory(directory, *version, machine),
-        None => Ok(None),
+/// The memory of the innermost group, and the lowest limit of all groups that hold this process.
+/// `None` if no limit is below `machine`. The memory of the outer groups does not count, because
+/// they also hold other services.
+///
+/// In version 2, a parent can turn off the accounting of its children. `unaccounted` then measures
+/// the memory.
+pub(super) fn own_group(
+    root: &Path,
+    machine: u64,
+    unaccounted: impl FnOnce() -> io::Result<u64>,
+) -> io::Result<Option<GroupMemory>> {
+    let groups = groups(root, MEMORY)?;
+    let Some((own, version)) = groups.first() else {
+        return Ok(None);
+    };
+
+    // Version 1 reports the lowest limit even if it is that of a group that is not mounted.
+    let stat = read(&own.join("memory.stat"))?;
+    let mut limit = stat_value(&stat, "hierarchical_memory_limit").unwrap_or(machine);
+    for (directory, version) in &groups {
+        limit = group_limit(directory, *version, limit)?;
     }
+    if limit >= machine {
+        return Ok(None);
+    }
+
+    let used = group_usage(own, *version)?.map_or_else(unaccounted, Ok)?;
+    Ok(Some(GroupMemory { used, limit }))
 }
 
 /// The lowest CPU quota of the groups that hold this process, in cores. `None` if no visible group
@@ -109,10 +143,38 @@ pub(super) fn cpu_quota(root: &Path) -> io::Result<Option<f64>> {
     Ok(quotas.into_iter().reduce(f64::min))
 }
 
+/// The CPU time of the innermost group that holds this process. `None` if it has no accounting.
+pub(super) fn own_cpu_time(root: &Path) -> io::Result<Option<GroupCpuTime>> {
+    match groups(root, CPU)?.into_iter().next() {
+        Some((_, Version::One)) => accounted_cpu_time(root),
+        Some((directory, Version::Two)) => {
+            let stat = read(&directory.join("cpu.stat"))?;
+            let used = stat_value(&stat, "usage_usec").map(Duration::from_micros);
+            Ok(used.map(|used| GroupCpuTime { directory, used }))
+        }
+        None => Ok(None),
+    }
+}
+
+/// In version 1, another controller counts the CPU time. If its group differs from that of the
+/// quota, it may hold other services.
+fn accounted_cpu_time(root: &Path) -> io::Result<Option<GroupCpuTime>> {
+    let membership = read(&root.join(MEMBERSHIP))?;
+    if group(&membership, Version::One, CPU) != group(&membership, Version::One, CPU_ACCOUNTING) {
+        return Ok(None);
+    }
+    let Some((directory, _)) = groups(root, CPU_ACCOUNTING)?.into_iter().next() else {
+        return Ok(None);
+    };
+
+    let used = read_number(&directory, "cpuacct.usage")?.map(Duration::from_nanos);
+    Ok(used.map(|used| GroupCpuTime { directory, used }))
+}
+
 /// The directories of the visible groups that hold this process, innermost first, in the hierarchy
 /// that has `controller`. If version 1 has a controller, version 2 does not.
 fn groups(root: &Path, controller: &str) -> io::Result<Vec<(PathBuf, Version)>> {
-    let membership = read(&root.join("proc/self/cgroup"))?;
+    let membership = read(&root.join(MEMBERSHIP))?;
     let table = read(&root.join("proc/self/mountinfo"))?;
     let mounts = visible_hierarchies(&table, controller);
     for version in [Version::One, Version::Two] {
@@ -131,28 +193,45 @@ fn group_memory(
     version: Version,
     machine: u64,
 ) -> io::Result<Option<GroupMemory>> {
-    let mut limit = machine;
-    for file in version.limit_files() {
-        limit = read_number(directory, file)?.unwrap_or(limit).min(limit);
-    }
+    let limit = group_limit(directory, version, machine)?;
     if limit == machine {
         return Ok(None);
     }
-    let file = version.usage_file();
-    let usage = read_number(directory, file)?
-        .ok_or_else(|| io::Error::other(format!("{file} is not readable")))?;
+    let used = group_usage(directory, version)?
+        .ok_or_else(|| io::Error::other(format!("{} is not readable", version.usage_file())))?;
+    Ok(Some(GroupMemory { used, limit }))
+}
+
+/// The memory limit of one group, or `ceiling` if that is lower.
+fn group_limit(directory: &Path, version: Version, ceiling: u64) -> io::Result<u64> {
+    let mut limit = ceiling;
+    for file in version.limit_files() {
+        limit = read_number(directory, file)?.unwrap_or(limit).min(limit);
+    }
+    Ok(limit)
+}
+
+/// The memory of one group that the kernel cannot reclaim. `None` if the group has no accounting.
+fn group_usage(directory: &Path, version: Version) -> io::Result<Option<u64>> {
+    let Some(usage) = read_number(directory, version.usage_file())? else {
+        return Ok(None);
+    };
     // Version 1 does not report which part of the kernel's memory is reclaimable. Most of it is:
     // the cache of directories grows until the group is at its limit.
     let kernel = read_number(directory, "memory.kmem.usage_in_bytes")?.unwrap_or(0);
     let stat = read(&directory.join("memory.stat"))?;
-    let reclaimable = stat
-        .lines()
-        .filter_map(|line| line.split_once(' '))
-        .filter(|(key, _)| version.reclaimable().contains(key))
-        .filter_map(|(_, bytes)| parse(bytes))
+    let reclaimable = version
+        .reclaimable()
+        .iter()
+        .filter_map(|key| stat_value(&stat, key))
         .fold(kernel, u64::saturating_add);
-    let used = usage.saturating_sub(reclaimable);
-    Ok(Some(GroupMemory { used, limit }))
+    Ok(Some(usage.saturating_sub(reclaimable)))
+}
+
+/// The value of `key` in lines of `key value`.
+fn stat_value(stat: &str, key: &str) -> Option<u64> {
+    stat.lines()
+        .find_map(|line| parse(line.strip_prefix(key)?.strip_prefix(' ')?))
 }
 
 /// The CPU quota of one group, in cores: the CPU time that it may use in each period, divided by
@@ -306,19 +385,46 @@ mod tests {
         machine
     }
 
+    /// The memory and the limit of the own group, for a process that uses 7 bytes.
+    fn own(membership: &str, mount: &str, files: &str) -> Option<(u64, u64)> {
+        let machine = machine_with_process(membership, &[mount], files);
+        let group = own_group(machine.path(), MACHINE, || Ok(7)).unwrap();
+        group.map(|group| (group.used, group.limit))
+    }
+
     #[test]
-    fn the_own_group_ignores_a_full_outer_group() {
+    fn the_own_group_has_the_limit_of_an_outer_group_but_not_its_memory() {
         let files = "sys/fs/cgroup/pods/memory.max = 1000
                      sys/fs/cgroup/pods/memory.current = 990
-                     sys/fs/cgroup/pods/app/memory.max = 500
-                     sys/fs/cgroup/pods/app/memory.current = 100";
-        let limited = GroupMemory {
-            used: 100,
-            limit: 500,
-        };
-        for (membership, own) in [("0::/pods/app", Some(limited)), ("0::/pods/other", None)] {
-            let machine = machine_with_process(membership, &[MOUNT_2], files);
-            assert_eq!(own_group(machine.path(), MACHINE).unwrap(), own);
+                     sys/fs/cgroup/pods/low/memory.max = 500
+                     sys/fs/cgroup/pods/low/memory.current = 100
+                     sys/fs/cgroup/pods/high/memory.max = 2000
+                     sys/fs/cgroup/pods/high/memory.current = 200
+                     sys/fs/cgroup/pods/a/b/memory.max = max
+                     sys/fs/cgroup/pods/a/b/memory.current = 300
+                     sys/fs/cgroup/free/memory.current = 400";
+        for (membership, expected) in [
+            ("0::/pods/low", Some((100, 500))),
+            ("0::/pods/high", Some((200, 1000))),
+            ("0::/pods/a/b", Some((300, 1000))),
+            ("0::/pods/unaccounted", Some((7, 1000))),
+            ("0::/free", None),
+        ] {
+            assert_eq!(own(membership, MOUNT_2, files), expected, "{membership}");
+        }
+    }
+
+    #[test]
+    fn version_1_reports_the_limit_of_an_outer_group_that_is_not_mounted() {
+        let part = "35 31 0:32 /ecs/task/4f /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory";
+        let none = "9223372036854771712";
+        for (inherited, expected) in [("1000", Some((900, 1000))), (none, None)] {
+            let files = format!(
+                "sys/fs/cgroup/memory/memory.limit_in_bytes = {none}
+                 sys/fs/cgroup/memory/memory.usage_in_bytes = 900
+                 sys/fs/cgroup/memory/memory.stat = hierarchical_memory_limit {inherited}"
+            );
+            assert_eq!(own("4:memory:/ecs/task/4f", part, &files), expected);
         }
     }
 
@@ -583,6 +689,32 @@ mod tests {
         assert_eq!(cpu_quota(machine.path()).unwrap(), None);
         fs::create_dir_all(machine.path().join("sys/fs/cgroup/app/cpu.max")).unwrap();
         assert!(cpu_quota(machine.path()).is_err());
+    }
+
+    #[test]
+    fn the_cpu_time_is_that_of_the_own_group() {
+        let accounting = "33 31 0:30 / /acct rw - cgroup cgroup rw,cpuacct";
+        let both = "33 31 0:30 / /acct rw - cgroup cgroup rw,cpu,cpuacct";
+        let files = "sys/fs/cgroup/pod/cpu.stat = usage_usec 9000000
+                     sys/fs/cgroup/pod/app/cpu.stat = usage_usec 2000000
+                     acct/pod/cpuacct.usage = 8000000000
+                     acct/pod/app/cpuacct.usage = 1000000000";
+        let same = "2:cpuacct:/pod/app\n1:cpu:/pod/app\n0::/pod";
+        let different = "2:cpuacct:/pod\n1:cpu:/pod/app";
+
+        for (membership, mounts, seconds) in [
+            ("0::/pod/app", &[MOUNT_2][..], Some(2)),
+            ("0::/pod/other", &[MOUNT_2], None),
+            ("1:cpu,cpuacct:/pod/app", &[both], Some(1)),
+            (same, &[MOUNT_CPU, accounting], Some(1)),
+            (same, &[MOUNT_CPU, MOUNT_2], None),
+            (different, &[MOUNT_CPU, accounting], None),
+        ] {
+            let machine = machine_with_process(membership, mounts, files);
+            let time = own_cpu_time(machine.path()).unwrap();
+            let found = time.map(|time| time.used.as_secs());
+            assert_eq!(found, seconds, "{membership}");
+        }
     }
 
     #[test]
