@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex};
 use health_core::{CheckExt, CheckStatus, Health, Probe, blocking_fn, check_fn, model::Cause};
 use tokio::task::JoinSet;
 
-use crate::support::{Gate, Meter, check, ms, paused_runtime, secs, settle, until, until_async};
+use crate::support::{
+    Gate, Meter, check, ms, paused_runtime, secs, settle, until, until_async, until_settled,
+};
 
 fn cause(health: &Health, name: &str) -> Cause {
     check(health, name).cause()
@@ -219,4 +221,54 @@ async fn further_runs_report_how_long_a_check_has_been_blocked() {
     assert_eq!((state.cause(), meter.runs()), (Cause::Timeout, 1));
     // Seven runs of the schedule, and three retries.
     assert_eq!(state.runs(), 10, "each further run reports at once");
+}
+
+/// A node with a critical check `db` whose first `lost` runs hang.
+fn losing_replies(lost: usize, gate: &Gate, meter: &Meter) -> Health {
+    let (gate, meter) = (gate.clone(), meter.clone());
+    let db = blocking_fn("db", move |_| {
+        let _inside = meter.start_run();
+        if meter.runs() <= lost {
+            gate.pass();
+        }
+    });
+
+    let health = Health::new();
+    health.register(db.critical().timeout(secs(30))).unwrap();
+    health.start().unwrap();
+    health
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_run_starts_a_minute_after_the_timeout_of_a_lost_one() {
+    let (gate, meter) = (Gate::default(), Meter::default());
+    let _end = gate.open_on_drop();
+    let health = losing_replies(1, &gate, &meter);
+    until_settled("the first run hangs", || meter.inside() == 1).await;
+
+    tokio::time::sleep(secs(80)).await;
+    assert_eq!((meter.runs(), cause(&health, "db")), (1, Cause::Timeout));
+
+    tokio::time::sleep(secs(20)).await;
+    until_settled("it recovers", || health.verdict(Probe::Ready).passing).await;
+    assert_eq!(meter.most_at_once(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_dependency_stays_unhealthy_and_occupies_four_threads() {
+    let (gate, meter) = (Gate::default(), Meter::default());
+    let _end = gate.open_on_drop();
+    let health = losing_replies(usize::MAX, &gate, &meter);
+
+    for _ in 0..60 {
+        tokio::time::sleep(secs(60)).await;
+        assert!(!health.verdict(Probe::Ready).passing);
+    }
+    until("four runs hang", || meter.inside() >= 4);
+    assert_eq!((meter.runs(), cause(&health, "db")), (4, Cause::Timeout));
+
+    gate.open();
+    until("the runs end", || meter.inside() == 0);
+    tokio::time::sleep(secs(10)).await;
+    until_settled("it recovers", || health.verdict(Probe::Ready).passing).await;
 }
