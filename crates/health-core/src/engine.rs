@@ -10,6 +10,7 @@ mod flap_filter;
 mod groups;
 mod judge;
 mod lifecycle;
+mod members;
 mod messages;
 pub(crate) mod node;
 mod read;
@@ -17,7 +18,6 @@ mod registry;
 mod runs;
 mod schedule;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -32,7 +32,7 @@ use effect::Effect;
 use entry::Entry;
 pub(crate) use entry::Key;
 use groups::GroupEntry;
-use judge::{Excluded, Scope, judge};
+use judge::{Excluded, group_override, judge};
 use node::Node;
 pub(crate) use runs::NextStep;
 
@@ -107,9 +107,9 @@ impl Engine {
         self.next_due
     }
 
-    /// Judges the critical groups, the lifecycle and the probes. Each depends on the one before.
+    /// Judges the groups, the lifecycle and the probes. Each depends on the one before.
     fn recompute(&mut self, now: Now) {
-        self.record_critical_groups(now);
+        self.update_groups(now);
         if self.node.is_started
             && self.node.lifecycle == Lifecycle::Starting
             && !self.checks.iter().any(Entry::is_awaited)
@@ -128,13 +128,24 @@ impl Engine {
 
     fn update_checks(&mut self, now: Now) {
         for index in 0..self.checks.len() {
-            self.update_check(index, now);
+            self.update_entry(index, now);
+        }
+        for group in &mut self.groups {
+            group.is_outdated = true;
+        }
+    }
+
+    /// Updates a check, and marks its groups as outdated.
+    fn update_check(&mut self, index: usize, now: Now) {
+        self.update_entry(index, now);
+        for group in &mut self.groups {
+            group.check_updated(index);
         }
     }
 
     /// Expires the result of a check if it is too old, updates its snapshot, and announces a change
     /// of its status.
-    fn update_check(&mut self, index: usize, now: Now) {
+    fn update_entry(&mut self, index: usize, now: Now) {
         let Some(entry) = self.checks.get_mut(index) else {
             return;
         };
@@ -146,7 +157,7 @@ impl Engine {
         self.tell_check(index, now);
     }
 
-    /// Judges all probes and groups, and announces the probes whose answer has changed.
+    /// Replaces the verdicts, and announces the probes whose answer has changed.
     fn update_verdicts(&mut self, now: Now) {
         let new = Arc::new(judge_all(&self.checks, &self.groups, &self.node, now.mono));
         let old = std::mem::replace(&mut self.verdicts, Arc::clone(&new));
@@ -194,12 +205,12 @@ impl Engine {
 fn judge_all(checks: &[Entry], groups: &[GroupEntry], node: &Node, now: Moment) -> Verdicts {
     let excluded = Excluded::new();
     let probes = [Probe::Health, Probe::Ready, Probe::Live, Probe::Startup]
-        .map(|probe| judge(checks, node, Scope::Probe(probe), &excluded, now));
-    let mut group_verdicts = BTreeMap::new();
-    for GroupEntry { group, .. } in groups {
-        let verdict = judge(checks, node, Scope::Group(group), &excluded, now);
-        group_verdicts.insert(Arc::clone(&group.name), verdict);
-    }
+        .map(|probe| judge(checks, node, probe, &excluded, now));
+    let overriding = group_override(checks, node, now);
+    let group_verdicts = groups.iter().map(|entry| {
+        let verdict = overriding.as_ref().unwrap_or(&entry.verdict);
+        (Arc::clone(&entry.group.name), verdict.clone())
+    });
     let deadlines = checks
         .iter()
         .map(Entry::expires)
@@ -207,7 +218,7 @@ fn judge_all(checks: &[Entry], groups: &[GroupEntry], node: &Node, now: Moment) 
     Verdicts {
         lifecycle: node.lifecycle,
         probes,
-        groups: group_verdicts,
+        groups: group_verdicts.collect(),
         valid_until: deadlines
             .filter(|at| now < *at)
             .min()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::model::moment::Moment;
-use crate::model::status::{Lifecycle, NodeStatus, Probe};
+use crate::model::status::{Lifecycle, NodeStatus, Probe, Status};
 
 /// The answer of a probe or group: whether it passes, and why.
 /// [`Health::verdict`](crate::Health::verdict) returns it.
@@ -30,6 +30,15 @@ pub struct Verdict {
 }
 
 impl Verdict {
+    /// A verdict that passes unless `status` is unhealthy.
+    pub(crate) fn from_status(status: Status, message: Arc<str>) -> Self {
+        Self {
+            passing: status != Status::Unhealthy,
+            status: status.into(),
+            message,
+        }
+    }
+
     pub(crate) fn passing(status: NodeStatus, message: impl Into<Arc<str>>) -> Self {
         Self {
             passing: true,

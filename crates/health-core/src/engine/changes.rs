@@ -14,7 +14,7 @@ use super::Engine;
 use super::effect::Effect;
 use super::entry::{Counts, Entry};
 use super::flap_filter::FlapFilter;
-use super::judge::{Scope, members};
+use super::judge::members;
 use super::node::Node;
 
 /// How many changes the timeline keeps.
@@ -180,6 +180,6 @@ fn check_change(check: &mut Entry, node: &Node, now: Now) -> Option<Change> {
 
 /// Whether all checks that count for the node's status are healthy or pending.
 fn are_healthy_or_pending(checks: &[Entry]) -> bool {
-    members(checks, Scope::Probe(Probe::Health))
+    members(checks, Probe::Health)
         .all(|(check, _)| check.is_pending() || check.counts() == Counts::As(Status::Healthy))
 }

@@ -1,5 +1,9 @@
-//! Adds groups, and shows the status of a critical group as a check.
+//! Adds groups, keeps their verdicts current, and shows the status of a critical group as a check.
+//!
+//! A group knows the positions of its members, and is judged again whenever one of them is updated.
+//! A result therefore costs only as much as the groups of its own check.
 
+use std::mem;
 use std::sync::Arc;
 
 use crate::error::Error;
@@ -7,21 +11,63 @@ use crate::model::group::{Group, Members};
 use crate::model::moment::Now;
 use crate::model::report::Report;
 use crate::model::spec::Spec;
-use crate::model::status::{Impact, Kind};
+use crate::model::status::{Impact, Kind, NodeStatus};
 use crate::sanitize::Sanitized;
 use crate::validate::validate_name;
+use crate::verdict::Verdict;
 
 use super::Engine;
-use super::entry::Key;
-use super::judge::{group_cause, judge_critical_group};
+use super::entry::{Entry, Key};
+use super::judge::Excluded;
+use super::members::GroupMembers;
+use super::messages;
 
 #[derive(Debug)]
 pub(super) struct GroupEntry {
     pub(super) group: Group,
+    /// The indices of the members in the engine's checks, sorted.
+    indices: Vec<usize>,
+    /// The verdict of the members, which the state of the node may override.
+    pub(super) verdict: Verdict,
+    /// Whether a member was added, updated or removed since that verdict.
+    pub(super) is_outdated: bool,
     /// The reporter that shows the status of a critical group.
     check: Option<Key>,
     /// The last report on the group.
     pub(super) report: Option<Arc<Report>>,
+}
+
+impl GroupEntry {
+    pub(super) fn members<'a>(&self, checks: &'a [Entry]) -> GroupMembers<'a> {
+        let members = self.indices.iter().filter_map(|index| checks.get(*index));
+        GroupMembers::new(members, self.group.effective_aggregation())
+    }
+
+    /// Follows the insertion of a check at `index`.
+    pub(super) fn check_inserted(&mut self, index: usize, spec: &Spec) {
+        let position = self.indices.partition_point(|member| *member < index);
+        for later in self.indices.iter_mut().skip(position) {
+            *later += 1;
+        }
+        if self.group.members.contains(spec) {
+            self.indices.insert(position, index);
+            self.is_outdated = true;
+        }
+    }
+
+    /// Follows an update of the check at `index`.
+    pub(super) fn check_updated(&mut self, index: usize) {
+        self.is_outdated |= self.indices.binary_search(&index).is_ok();
+    }
+
+    /// Follows the removal of the check at `index`.
+    pub(super) fn check_removed(&mut self, index: usize) {
+        self.check_updated(index);
+        self.indices.retain(|member| *member != index);
+        for later in self.indices.iter_mut().filter(|member| **member > index) {
+            *later -= 1;
+        }
+    }
 }
 
 impl Engine {
@@ -43,8 +89,14 @@ impl Engine {
         } else {
             None
         };
+
+        let checks = self.checks.iter().enumerate();
+        let members = checks.filter(|(_, check)| group.members.contains(&check.spec));
         self.groups.push(GroupEntry {
+            indices: members.map(|(index, _)| index).collect(),
             group,
+            verdict: Verdict::failing(NodeStatus::Unhealthy, messages::EMPTY_GROUP),
+            is_outdated: true,
             check,
             report: None,
         });
@@ -80,38 +132,51 @@ impl Engine {
         self.groups.iter().any(|entry| entry.check == Some(key))
     }
 
-    /// Records the results of the critical groups that have changed.
-    pub(super) fn record_critical_groups(&mut self, now: Now) {
+    /// Judges the groups that are outdated. Before the start, the node decides their verdicts.
+    pub(super) fn update_groups(&mut self, now: Now) {
         if !self.node.is_started {
             return;
         }
-        let groups = self.groups.iter();
-        let changed: Vec<_> = groups.filter_map(|group| self.new_result(group)).collect();
-        for (index, result) in changed {
+        // The second pass is for the groups that list a critical group.
+        for _ in 0..2 {
+            for position in 0..self.groups.len() {
+                self.update_group(position, now);
+            }
+        }
+    }
+
+    /// Judges a group if it is outdated, and records the result of a critical group that has
+    /// changed.
+    fn update_group(&mut self, position: usize, now: Now) {
+        let Some(entry) = self.groups.get_mut(position) else {
+            return;
+        };
+        if !mem::take(&mut entry.is_outdated) {
+            return;
+        }
+
+        let members = entry.members(&self.checks);
+        let (status, message) = members.judge(&Excluded::new());
+        entry.verdict = Verdict::from_status(status, Arc::clone(&message));
+
+        let Some(key) = entry.check else {
+            return;
+        };
+        let mut checks = self.checks.iter().enumerate();
+        let Some((index, check)) = checks.find(|(_, check)| check.key == key) else {
+            return;
+        };
+        let cause = members.cause();
+        let is_new = check.state.raw != Some(status)
+            || check.latest_cause() != Some(cause)
+            || *check.state.message != *message;
+        if is_new && !members.needs_results(check.has_passed) {
+            let result = Sanitized::trusted(status, cause, message.to_string());
             if let Some(check) = self.checks.get_mut(index) {
                 check.record(result, None, None, now);
             }
             self.update_check(index, now);
             self.announce_result(index, now);
         }
-    }
-
-    /// The index of a critical group's reporter, and the group's result if it differs from the
-    /// latest one.
-    fn new_result(&self, entry: &GroupEntry) -> Option<(usize, Sanitized)> {
-        let mut checks = self.checks.iter().enumerate();
-        let key = entry.check?;
-        let (index, check) = checks.find(|(_, check)| check.key == key)?;
-        let (status, message) = judge_critical_group(&self.checks, &entry.group, check.has_passed)?;
-        let cause = group_cause(&self.checks, &entry.group);
-        let is_new = check.state.raw != Some(status)
-            || check.latest_cause() != Some(cause)
-            || *check.state.message != *message;
-        is_new.then(|| {
-            (
-                index,
-                Sanitized::trusted(status, cause, message.to_string()),
-            )
-        })
     }
 }

@@ -14,9 +14,7 @@ use crate::model::status::{Lifecycle, Probe};
 use crate::verdict::{Verdict, Verdicts};
 
 use super::Engine;
-use super::entry::Entry;
-use super::groups::GroupEntry;
-use super::judge::{Excluded, Scope, inputs, judge};
+use super::judge::{Excluded, group_override, inputs, judge, members};
 
 impl Engine {
     pub(crate) fn verdicts(&self) -> &Arc<Verdicts> {
@@ -25,8 +23,7 @@ impl Engine {
 
     /// Whether `probe` passes if the `excluded` checks count as healthy.
     pub(crate) fn passes_without(&self, probe: Probe, excluded: &Excluded, now: Now) -> bool {
-        self.verdict_without(Scope::Probe(probe), excluded, now)
-            .passing
+        judge(&self.checks, &self.node, probe, excluded, now.mono).passing
     }
 
     /// The verdict of a group; `None` if there is none of that name. If the group fails, it is
@@ -41,17 +38,15 @@ impl Engine {
             .groups
             .iter()
             .find(|entry| &*entry.group.name == name)?;
-        let scope = Scope::Group(&entry.group);
-        // Excluding all members leaves an empty group, which must not fail a group that passes.
-        let verdict = self.verdict_without(scope, &Excluded::new(), now);
-        if verdict.passing {
+        if let Some(verdict) = group_override(&self.checks, &self.node, now.mono) {
             return Some(verdict);
         }
-        Some(self.verdict_without(scope, excluded, now))
-    }
-
-    fn verdict_without(&self, scope: Scope<'_>, excluded: &Excluded, now: Now) -> Verdict {
-        judge(&self.checks, &self.node, scope, excluded, now.mono)
+        // Excluding all members leaves an empty group, which must not fail a group that passes.
+        if entry.verdict.passing {
+            return Some(entry.verdict.clone());
+        }
+        let (status, message) = entry.members(&self.checks).judge(excluded);
+        Some(Verdict::from_status(status, message))
     }
 
     /// The report on the node; the same `Arc` as long as nothing changes.
@@ -66,6 +61,7 @@ impl Engine {
             .map(|entry| Arc::clone(&entry.state))
             .collect();
         let verdict = self.verdicts.probe(Probe::Health);
+        let counted = inputs(members(&self.checks, Probe::Health), &Excluded::new());
         let report = Arc::new(Report {
             revision: self.last_revision,
             status: verdict.status,
@@ -78,7 +74,7 @@ impl Engine {
             last_update: last_update(&checks).unwrap_or(self.start_time),
             version: Arc::clone(&self.identity.version),
             node_id: Arc::clone(&self.identity.node_id),
-            score: score(&self.checks, Scope::Probe(Probe::Health)),
+            score: mean_score(&counted),
             checks,
         });
         self.report = Some(Arc::clone(&report));
@@ -106,20 +102,22 @@ impl Engine {
         let node = self.node_report(now);
         let verdict = self.verdicts.groups.get(name)?;
         let mut groups = self.groups.iter_mut();
-        let GroupEntry { group, report, .. } = groups.find(|entry| &*entry.group.name == name)?;
-        report.take_if(|report| report.revision != node.revision);
-        let report = report.get_or_insert_with(|| {
-            let mut report = Report::clone(&node);
-            report
-                .checks
-                .retain(|check| group.members.contains(&check.spec));
-            report.status = verdict.status;
-            report.message = Arc::clone(&verdict.message);
-            report.last_update = last_update(&report.checks).unwrap_or(report.start_time);
-            report.score = score(&self.checks, Scope::Group(group));
-            Arc::new(report)
-        });
-        Some(Arc::clone(report))
+        let entry = groups.find(|entry| &*entry.group.name == name)?;
+        if let Some(report) = &entry.report
+            && report.revision == node.revision
+        {
+            return Some(Arc::clone(report));
+        }
+
+        let mut report = Report::clone(&node);
+        report
+            .checks
+            .retain(|check| entry.group.members.contains(&check.spec));
+        report.status = verdict.status;
+        report.message = Arc::clone(&verdict.message);
+        report.last_update = last_update(&report.checks).unwrap_or(report.start_time);
+        report.score = entry.members(&self.checks).score();
+        Some(Arc::clone(entry.report.insert(Arc::new(report))))
     }
 
     pub(crate) fn check(&self, name: &str) -> Option<Arc<CheckState>> {
@@ -141,8 +139,4 @@ impl Engine {
 
 fn last_update(checks: &[Arc<CheckState>]) -> Option<SystemTime> {
     checks.iter().filter_map(|check| check.at).max()
-}
-
-fn score(checks: &[Entry], scope: Scope<'_>) -> f64 {
-    mean_score(&inputs(checks, scope, &Excluded::new()))
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use health_core::{
     Aggregation, CheckExt, Error, Group, Health, NodeStatus, Outcome, Probe, Registration,
-    ReporterSpec, Status, check_fn,
+    Reporter, ReporterSpec, Status, check_fn,
 };
 use tokio::time::sleep;
 
@@ -360,4 +360,50 @@ async fn probes_count_their_own_checks_with_the_impact_that_was_set() {
         .unwrap();
     settle().await;
     assert_eq!(statuses(), [H, H, U]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_result_judges_only_the_groups_of_its_check() {
+    let health = Health::new();
+    let reporters = ["b", "d"].map(|name| {
+        let group = Group::tagged(format!("of-{name}"), name);
+        health.register_group(group).unwrap();
+        let spec = ReporterSpec::new(name).critical().tag(name);
+        health.register_reporter(spec).unwrap()
+    });
+    health.start().unwrap();
+    reporters.iter().for_each(Reporter::set_healthy);
+    let [b, d] = reporters;
+
+    // Each judgement writes a new message.
+    let message = || health.group_verdict("of-d").unwrap().message;
+    let before = message();
+    b.set_unhealthy("full");
+    assert!(Arc::ptr_eq(&before, &message()));
+    assert_eq!([verdict(&health, "of-b"), verdict(&health, "of-d")], [U, H]);
+
+    // The groups keep their members while other checks come and go.
+    health.register(part("a", Status::Degraded)).unwrap();
+    health.register(part("c", Status::Degraded)).unwrap();
+    health.unregister("a").unwrap();
+    b.set_healthy();
+    d.set_unhealthy("full");
+    assert_eq!([verdict(&health, "of-b"), verdict(&health, "of-d")], [H, U]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_follows_a_critical_group_that_it_lists_at_once() {
+    let health = Health::new();
+    let db = health.register_reporter(ReporterSpec::new("db")).unwrap();
+    let outer = Group::listed("outer", ["inner"]);
+    health.register_group(outer).unwrap();
+    let inner = Group::listed("inner", ["db"]).critical();
+    health.register_group(inner).unwrap();
+    health.start().unwrap();
+
+    db.set_healthy();
+    assert_eq!(verdict(&health, "outer"), H);
+
+    db.set_unhealthy("full");
+    assert_eq!(verdict(&health, "outer"), U);
 }
