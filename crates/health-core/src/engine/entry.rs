@@ -28,7 +28,8 @@
 //! A pending check counts as unknown, except during a grace period, when it does not count at all.
 //! Every pending check is in its grace period until `Health::start` is called. A check that is
 //! added or enabled on a running node gets one too, unless it is awaited or replaces a failing
-//! check.
+//! check. A group whose members are all in their grace period counts them as unknown, unless one
+//! has replaced a passing check.
 //!
 //! A [waiting](CheckState::is_waiting) check shows the same cause as a pending one, but has a
 //! result. It counts as unhealthy, except for liveness.
@@ -73,6 +74,9 @@ pub(super) struct Entry {
     /// Whether any result was healthy or degraded. A check that replaces this one inherits it; a
     /// reporter does not.
     pub(super) has_passed: bool,
+    /// Whether it has replaced a check that was [passing](Self::is_passing), and was not disabled
+    /// since.
+    pub(super) replaces_passing: bool,
 
     /// The snapshot that readers see.
     pub(super) state: Arc<CheckState>,
@@ -125,6 +129,7 @@ impl Entry {
             validity: Validity::Pending { has_grace: true },
             deadline: Moment::NEVER,
             has_passed: false,
+            replaces_passing: false,
             history: History::new(spec.history),
             filter: FlapFilter::new(state.status),
             state,
@@ -193,6 +198,15 @@ impl Entry {
             self.counts(),
             Counts::AsUnknown | Counts::As(Status::Unhealthy)
         )
+    }
+
+    /// Whether it counts as healthy or degraded. In its grace period, the check that it has
+    /// replaced decides.
+    pub(super) fn is_passing(&self) -> bool {
+        match self.counts() {
+            Counts::NotAtAll => self.enabled && self.replaces_passing,
+            _ => !self.is_failing(),
+        }
     }
 
     pub(super) fn is_for_startup(&self) -> bool {
@@ -267,6 +281,7 @@ impl Entry {
     /// Enables or disables the check, and drops the results that must not count afterwards.
     pub(super) fn set_enabled(&mut self, enabled: bool, now: Moment) {
         self.enabled = enabled;
+        self.replaces_passing = false;
         // A disabled reporter can still freeze its report. One whose report never expires may never
         // report again.
         let never_expires = self.is_valid() && self.deadline == Moment::NEVER;

@@ -32,11 +32,11 @@ impl<'a> GroupMembers<'a> {
         if names.all(|name| excluded.contains(name)) {
             return (Status::Unhealthy, messages::EMPTY_GROUP.into());
         }
-        aggregate(self.aggregation, &self.counted(excluded))
+        aggregate(self.aggregation, &self.evidence(excluded))
     }
 
     pub(super) fn score(&self) -> f64 {
-        mean_score(&self.counted(&Excluded::new()))
+        mean_score(&self.evidence(&Excluded::new()))
     }
 
     /// Whether a critical group waits for results of its members before it reports to the node.
@@ -74,6 +74,25 @@ impl<'a> GroupMembers<'a> {
         } else {
             Cause::Reported
         }
+    }
+
+    /// The inputs by which the group is judged.
+    ///
+    /// Members in their grace period do not count. If that leaves none, they count as unknown,
+    /// unless one of them has replaced a check that was passing.
+    fn evidence(&self, excluded: &Excluded) -> Vec<Input<'a>> {
+        let counted = self.counted(excluded);
+        if !counted.is_empty() || self.checks.iter().any(|check| check.is_passing()) {
+            return counted;
+        }
+        let assumed = self.checks.iter().map(|check| {
+            let status = excluded.contains(check.name()).then_some(Status::Healthy);
+            Input {
+                name: check.name(),
+                ..Input::new(check.spec.impact, status)
+            }
+        });
+        assumed.collect()
     }
 
     /// The members that count now.

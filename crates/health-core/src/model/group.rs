@@ -11,7 +11,8 @@ use crate::model::spec::Spec;
 ///
 /// Each check keeps its own interval, timeout and thresholds. A group is unhealthy while no check
 /// counts in it: none matches, for example because of a misspelt tag, or all that match are
-/// disabled or informational.
+/// disabled or informational. Until one of its members has a result, they all count as unknown, so
+/// the group is not healthy.
 ///
 /// # Examples
 ///

@@ -407,3 +407,45 @@ async fn a_group_follows_a_critical_group_that_it_lists_at_once() {
     db.set_unhealthy("full");
     assert_eq!(verdict(&health, "outer"), U);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_group_is_not_healthy_before_one_of_its_members_has_run() {
+    for (aggregation, unknown) in [
+        (Aggregation::WorstOf, D),
+        (Aggregation::All, U),
+        (Aggregation::Any, U),
+        (Aggregation::Quorum(1), U),
+        (Aggregation::score(), U),
+    ] {
+        let health = Health::new();
+        let group = Group::tagged("storage", "db").aggregation(aggregation);
+        health.register_group(group).unwrap();
+        health.start().unwrap();
+        let member = |name: &str| check_fn(name, |_| async {}).tag("db");
+        let assert_unknown = |when: &str| {
+            let report = health.group_report("storage").unwrap();
+            assert_eq!(report.status, unknown, "{aggregation:?}, {when}");
+            assert!(report.message.ends_with("db (no result yet)"), "{when}");
+            assert!(report.score < 1e-6, "{when}");
+            assert_eq!(health.verdict(Probe::Ready).status, H, "{when}");
+        };
+
+        health.register(member("db")).unwrap();
+        assert_unknown("registered");
+        health.replace(member("db")).unwrap();
+        assert_unknown("replaced before its first run");
+        settle().await;
+        assert_eq!(verdict(&health, "storage"), H);
+
+        // Replacing a member that passes is no outage, and neither is adding another one.
+        health.replace(member("db")).unwrap();
+        health.replace(member("db")).unwrap();
+        health.register(member("other")).unwrap();
+        assert_eq!(verdict(&health, "storage"), H, "{aggregation:?}");
+
+        health.unregister("other").unwrap();
+        health.disable("db").unwrap();
+        health.enable("db").unwrap();
+        assert_unknown("enabled again");
+    }
+}

@@ -68,16 +68,24 @@ impl Schedule {
                 Members::Tag(tag) => model.spec.tags.contains(tag),
                 Members::Listed(names) => names.contains(model.spec.name()),
             };
-            let has_members = self.checks.values().any(|model| {
+            let mut members: Vec<_> = self.checks.values().collect();
+            members.retain(|model| {
                 let can_count = model.enabled && model.spec.impact != Impact::Informational;
                 can_count && is_member(model)
             });
 
-            let checks: Vec<_> = self.counted(is_member).map(|(_, check)| check).collect();
-            let expected = if has_members {
-                aggregate(group.aggregation, &checks)
-            } else {
+            let mut checks: Vec<_> = self.counted(is_member).map(|(_, check)| check).collect();
+            if checks.is_empty() && !members.iter().any(|model| model.replaces_passing) {
+                checks.extend(members.iter().map(|model| Expected {
+                    is_critical: model.spec.impact == Impact::Critical,
+                    status: None,
+                    score: 0.0,
+                }));
+            }
+            let expected = if members.is_empty() {
                 Status::Unhealthy
+            } else {
+                aggregate(group.aggregation, &checks)
             };
             self.check_verdict(&group.name, &self.verdicts.groups[&group.name], expected);
         }

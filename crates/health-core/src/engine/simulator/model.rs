@@ -21,6 +21,8 @@ pub(super) struct CheckModel {
     pub(super) is_kept_ready: bool,
     /// Whether it, or a check that it has replaced, was ever healthy or degraded.
     pub(super) has_passed: bool,
+    /// Whether it has replaced a check that was passing, and was not disabled since.
+    pub(super) replaces_passing: bool,
     /// All results since it was registered.
     pub(super) results: Vec<Status>,
     /// The status after the thresholds; `None` before the first result.
@@ -51,6 +53,7 @@ impl CheckModel {
             spec,
             is_kept_ready: false,
             has_passed: false,
+            replaces_passing: false,
             results: Vec::new(),
             status: None,
             streak: Vec::new(),
@@ -130,6 +133,7 @@ impl CheckModel {
 
     pub(super) fn set_enabled(&mut self, enabled: bool, now: Moment) {
         self.enabled = enabled;
+        self.replaces_passing = false;
         // A report that never expires stays valid, because no later one may come.
         let is_permanent = self.evidence == Evidence::Fresh && self.deadline == Moment::NEVER;
         if is_permanent || (self.reporter && !enabled) {

@@ -318,6 +318,11 @@ impl Schedule {
         let mut may_have_grace = self.lifecycle != Lifecycle::Starting;
         if let Some(old) = self.checks.get(name) {
             check.has_passed = old.has_passed && !check.reporter;
+            check.replaces_passing = if old.counts(self.now) {
+                !old.is_failing(self.now)
+            } else {
+                old.enabled && old.replaces_passing
+            };
             may_have_grace &= !old.is_failing(self.now);
         }
         if self.is_started {
