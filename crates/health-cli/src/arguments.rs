@@ -45,7 +45,7 @@ code 0 if done, 1 if refused or failed.
                           white space; may be repeated; detects a cut-off end
 
 TARGET is one of
-  http://HOST:PORT/PATH   or https://; without a path and a query, /health
+  http://HOST:PORT/PATH   or https://; without a path, /health
   unix:SOCKET[:/PATH]     HTTP over a Unix socket
   grpc:HOST:PORT[/NAME]   grpc.health.v1.Health; grpcs: with TLS
 

@@ -7,8 +7,8 @@ use health_core::integration::login;
 use health_core::integration::text::trim;
 use reqwest::Url;
 
-/// Used if a URL has no path and no query. `/` belongs to the application, which may answer 200
-/// whatever its health.
+/// Used if a URL has no path. `/` belongs to the application, which may answer 200 whatever its
+/// health.
 const DEFAULT_PATH: &str = "/health";
 
 /// The health endpoint of a service.
@@ -45,7 +45,7 @@ impl FromStr for ProbeTarget {
                 if socket.is_empty() {
                     return Err("the target names no socket; expected unix:PATH".into());
                 }
-                let url = format!("http://localhost{path}");
+                let url = parse_url(&format!("http://localhost{path}"))?;
                 (url, Transport::Unix(socket.into()))
             }
             (kind @ ("grpc" | "grpcs"), rest) => {
@@ -55,19 +55,23 @@ impl FromStr for ProbeTarget {
                     return Err(format!("the target has no port; expected {kind}:HOST:PORT"));
                 }
                 let scheme = kind.replace("grpc", "http");
-                (format!("{scheme}://{rest}"), Transport::Grpc)
+                (parse_url(&format!("{scheme}://{rest}"))?, Transport::Grpc)
             }
-            ("http" | "https", rest) if rest.trim_start_matches('/').contains(['/', '?']) => {
-                (text.to_owned(), Transport::Tcp)
+            ("http" | "https", rest) => {
+                let mut url = parse_url(text)?;
+                // The parser does not distinguish a missing path from `/`.
+                let before_query = rest.split(['?', '#']).next().unwrap_or_default();
+                if url.path() == "/" && !before_query.trim_start_matches('/').contains('/') {
+                    url.set_path(DEFAULT_PATH);
+                }
+                (url, Transport::Tcp)
             }
-            ("http" | "https", _) => (format!("{text}{DEFAULT_PATH}"), Transport::Tcp),
             _ => {
                 let forms = "http://HOST:PORT/PATH, https://…, unix:PATH or grpc:HOST:PORT";
                 return Err(format!("invalid target; expected {forms}"));
             }
         };
 
-        let url = parse_url(&url)?;
         Ok(Self { url, transport })
     }
 }
@@ -126,6 +130,20 @@ mod tests {
         ] {
             let target: ProbeTarget = text.parse().unwrap();
             assert_eq!(target.to_string(), shown, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_url_without_a_path_gets_the_default_one_and_keeps_its_query() {
+        for (text, url) in [
+            ("http://a:1?format=ietf", "http://a:1/health?format=ietf"),
+            ("https://[::1]?next=/b", "https://[::1]/health?next=/b"),
+            ("http://a:1#b/c", "http://a:1/health#b/c"),
+            ("http://a:1/?format=ietf", "http://a:1/?format=ietf"),
+            ("http://a:1/ready?verbose", "http://a:1/ready?verbose"),
+        ] {
+            let target: ProbeTarget = text.parse().unwrap();
+            assert_eq!(target.url.as_str(), url, "{text}");
         }
     }
 
