@@ -175,11 +175,15 @@ async fn a_silent_event_stream_does_not_hold_up_the_shutdown() {
         app.route("/", web::to(events));
     });
 
-    let client = send(address, "GET /", "").await;
+    let mut client = send(address, "GET /", "").await;
     client.peek(&mut [0]).await.unwrap();
     shutdown.request("a test");
     assert_eq!(shutdown.run().await.exit_code(), 0);
-    expect(client, "data: a\n\n\r\n0\r\n\r\n").await;
+
+    // Without its last chunk, the client sees that the response is incomplete.
+    let mut response = String::new();
+    client.read_to_string(&mut response).await.unwrap();
+    assert!(response.ends_with("data: a\n\n\r\n"), "{response}");
 }
 
 #[tokio::test]

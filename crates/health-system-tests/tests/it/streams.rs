@@ -1,8 +1,8 @@
-//! The `streams` example ends each kind of stream cleanly after a SIGTERM.
+//! The `streams` example ends each kind of stream in a shutdown.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use health_testkit::harness::WAIT_LIMIT;
 
@@ -21,25 +21,23 @@ fn open(service: &Node, path: &str, headers: &str) -> TcpStream {
     stream
 }
 
-/// Opens the streams, sends SIGTERM, and asserts that each ends with `end`, and the process with
-/// code 0.
-fn assert_clean_end(paths: &[&str], headers: &str, end: &[u8]) {
+#[test]
+fn curl_fails_if_an_event_stream_is_cut_off_and_succeeds_if_it_ends_itself() {
+    const PARTIAL_FILE: i32 = 18;
     let service = Node::start_example("streams", &["127.0.0.1:0"]);
     service.wait_for("/readyz", 200);
-    let streams = paths.iter().map(|path| open(&service, path, headers));
-    let streams: Vec<_> = streams.collect();
-    service.signal("TERM");
-    for mut stream in streams {
-        let mut received = Vec::new();
-        stream.read_to_end(&mut received).unwrap();
-        assert!(received.ends_with(end), "{}", received.escape_ascii());
-    }
-    assert_eq!(service.end().0.code(), Some(0));
-}
+    let clients = ["/news", "/ticks"].map(|path| {
+        let mut curl = Command::new("curl");
+        curl.args(["-sN", &format!("{}{path}", service.address)]);
+        let mut curl = curl.stdout(Stdio::piped()).spawn().unwrap();
+        curl.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        curl
+    });
 
-#[test]
-fn silent_and_endless_event_streams_end_with_their_last_chunk() {
-    assert_clean_end(&["/news", "/ticks"], "", b"\n\n\r\n0\r\n\r\n");
+    service.signal("TERM");
+    assert_eq!(service.end().0.code(), Some(0));
+    let codes = clients.map(|curl| curl.wait_with_output().unwrap().status.code());
+    assert_eq!(codes, [Some(PARTIAL_FILE), Some(0)]);
 }
 
 #[test]
@@ -58,6 +56,15 @@ fn the_log_says_once_that_streams_were_ended() {
 
 #[test]
 fn a_websocket_ends_with_a_close_frame() {
+    let service = Node::start_example("streams", &["127.0.0.1:0"]);
+    service.wait_for("/readyz", 200);
+    let mut socket = open(&service, "/echo", UPGRADE);
+
+    service.signal("TERM");
+    let mut received = Vec::new();
+    socket.read_to_end(&mut received).unwrap();
     // A close frame of 15 bytes with the code 1012, "service restart".
-    assert_clean_end(&["/echo"], UPGRADE, b"\x88\x0f\x03\xf4shutting down");
+    let close = b"\x88\x0f\x03\xf4shutting down";
+    assert!(received.ends_with(close), "{}", received.escape_ascii());
+    assert_eq!(service.end().0.code(), Some(0));
 }
