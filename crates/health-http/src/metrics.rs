@@ -34,6 +34,8 @@
 mod facade;
 #[cfg(feature = "prometheus")]
 pub(crate) mod prometheus;
+#[cfg(any(feature = "metrics", feature = "metrics024"))]
+mod recorder;
 mod state;
 mod validation;
 

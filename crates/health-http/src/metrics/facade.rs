@@ -8,6 +8,7 @@ use health_core::extension::{Extension, Metric, MetricKind};
 use health_core::integration::{WeakHealth, lock};
 use health_core::{EventKind, Health};
 
+use super::recorder::RecorderWarning;
 use super::{collect_weak, update_periodically};
 
 /// Publishes [all metrics](crate::metrics) of the node to the recorder of the `metrics` crate.
@@ -15,8 +16,9 @@ use super::{collect_weak, update_periodically};
 /// Call this once if the application already exports its metrics through that crate.
 ///
 /// Each version of `metrics` has a separate global recorder, so the feature must match the
-/// application's exporter: `metrics` for 0.25, and `metrics024` for 0.24. With the wrong one,
-/// nothing is exported. With both, both recorders get the series.
+/// application's exporter: `metrics` for 0.25, and `metrics024` for 0.24. With both, both
+/// recorders get the series. If none of these has been installed 10 s after this call, one warning
+/// is logged.
 ///
 /// The metrics are published now, at each step of the node's lifecycle, and once a second from a
 /// dedicated thread, which exits after the node is dropped. This needs no runtime, and the global
@@ -48,7 +50,12 @@ pub fn publish(health: &Health) -> io::Result<()> {
         return Ok(());
     }
     let periodic = publisher.clone();
-    update_periodically(health, move || periodic.update()).inspect_err(|_| health.detach(NAME))?;
+    let mut warning = RecorderWarning::new(health);
+    let update = move || {
+        periodic.update();
+        warning.log_if_due();
+    };
+    update_periodically(health, update).inspect_err(|_| health.detach(NAME))?;
     // A quick shutdown may flush the exporter before the next periodic update.
     let mut events = health.subscribe();
     health.spawn(async move {

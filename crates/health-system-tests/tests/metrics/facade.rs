@@ -1,14 +1,18 @@
 //! The `metrics` crate with its Prometheus exporter. A test that needs the global recorder has a
 //! separate process.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use health_core::extension::{Extension, Metric};
 use health_core::{CheckExt, Health, ReporterSpec, check_fn};
 use health_http::metrics::publish;
 use health_testkit::harness::{alone, block_on, until, until_async};
 use metrics_exporter_prometheus::PrometheusBuilder;
 use metrics_util::MetricKindMask;
 use tokio::runtime::Runtime;
+use tokio::time::advance;
 
 use super::{DB_HEALTHY, LAG, Node, READY, Samples, parse};
 
@@ -166,4 +170,69 @@ fn a_dropped_node_is_not_ready() {
             until("the last update", || ready() == 0.0);
         },
     );
+}
+
+/// Counts how often the metrics of a node are collected.
+#[derive(Clone, Default)]
+struct Updates(Arc<AtomicUsize>);
+
+impl Extension for Updates {
+    fn metrics(&self) -> Vec<Metric> {
+        self.0.fetch_add(1, Ordering::SeqCst);
+        Vec::new()
+    }
+}
+
+impl Updates {
+    /// Lets `seconds` pass, and waits until an update that has seen that time is complete.
+    async fn pass(&self, seconds: u64) {
+        advance(Duration::from_secs(seconds)).await;
+        let count = || self.0.load(Ordering::SeqCst);
+        let before = count();
+        until("two updates", || count() >= before + 2);
+    }
+}
+
+/// Publishes a node without a recorder, runs `scenario` in paused time, and returns the warnings.
+fn warnings_of(scenario: impl AsyncFnOnce(Updates)) -> Vec<String> {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN);
+    subscriber.with_writer(log.reopen().unwrap()).init();
+
+    block_on(async {
+        tokio::time::pause();
+        let health = Health::new();
+        let updates = Updates::default();
+        health.attach("updates", updates.clone()).unwrap();
+        publish(&health).unwrap();
+        scenario(updates).await;
+    });
+    let log = std::fs::read_to_string(log).unwrap();
+    log.lines().map(String::from).collect()
+}
+
+#[test]
+fn a_missing_recorder_is_logged_once() {
+    alone("facade::a_missing_recorder_is_logged_once", || {
+        let warnings = warnings_of(async |updates| {
+            updates.pass(10).await;
+            updates.pass(60).await;
+        });
+        assert_eq!(warnings.len(), 1, "{warnings:?}");
+        assert!(warnings[0].contains("no recorder of `metrics` 0.24 or 0.25"));
+    });
+}
+
+#[test]
+fn a_recorder_may_be_installed_a_little_later() {
+    alone("facade::a_recorder_may_be_installed_a_little_later", || {
+        let warnings = warnings_of(async |updates| {
+            updates.pass(9).await;
+            let exporter = metrics024_exporter::PrometheusBuilder::new();
+            let exporter = exporter.install_recorder().unwrap();
+            updates.pass(60).await;
+            assert!(parse(&exporter.render(), &[]).contains_key(READY));
+        });
+        assert_eq!(warnings, [""; 0]);
+    });
 }
