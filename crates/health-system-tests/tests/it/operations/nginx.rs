@@ -1,5 +1,9 @@
 //! nginx in front of two nodes. It notices an outage only by failed requests.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use axum::http::StatusCode;
 use axum::{Router, routing};
 use health_core::{Aggregation, CheckExt, Group, Health, Probe, check_fn};
 use health_http::{HealthService, axum::RouterExt};
@@ -138,10 +142,19 @@ fn serve_failing_node(runtime: &Runtime, id: &str, prefix: &str) -> String {
         health.verdict(Probe::Ready).passing && !health.verdict(Probe::Live).passing
     });
 
+    let endpoints = HealthService::builder(&health).details().prefix(prefix);
+    let endpoints = endpoints.probe_at("/ping", Probe::Health);
+    serve(runtime, routes(id).with_health(endpoints))
+}
+
+/// A router whose `/` names the node.
+fn routes(id: &str) -> Router {
     let body = format!(r#"{{"node_id":"{id}"}}"#);
-    let app = Router::new()
-        .route("/", routing::get(async || body))
-        .with_health(HealthService::builder(&health).details().prefix(prefix));
+    Router::new().route("/", routing::get(async || body))
+}
+
+/// Serves `app`, and returns its address.
+fn serve(runtime: &Runtime, app: Router) -> String {
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
     let address = listener.local_addr().unwrap().to_string();
     runtime.spawn(axum::serve(listener, app).into_future());
@@ -180,6 +193,102 @@ fn no_health_endpoint_of_a_ready_node_counts_as_its_failure() {
             }
         }
         assert_eq!(answering(&front), only(&["a", "b"]));
+    }
+}
+
+#[test]
+fn a_failing_health_endpoint_does_not_move_the_traffic_to_the_other_node() {
+    let runtime = Runtime::new().unwrap();
+    let directory = Directory::new("nginx-one-unhealthy");
+    let a = serve_failing_node(&runtime, "a", "");
+    let b = serve(&runtime, routes("b").fallback(async || "ok"));
+    let (mut nginx, front) = start(&directory, [&a, &b], "max_fails=2 fail_timeout=1h");
+    nginx.wait("both", || answering(&front) == only(&["a", "b"]));
+
+    let codes = (0..6).map(|_| get(&format!("http://{front}/health")).0);
+    assert_eq!(codes.filter(|code| *code == 503).count(), 3);
+    assert_eq!(answering(&front), only(&["a", "b"]));
+}
+
+/// Serves a node that responds with 503 to every path but `/`, and counts those `failures`.
+fn serve_failing_routes(runtime: &Runtime, id: &str, failures: &Arc<AtomicUsize>) -> String {
+    let failures = Arc::clone(failures);
+    let fail = async move || {
+        failures.fetch_add(1, Ordering::SeqCst);
+        StatusCode::SERVICE_UNAVAILABLE
+    };
+    serve(runtime, routes(id).fallback(fail))
+}
+
+#[test]
+fn the_failures_of_one_route_do_not_take_the_others_out_of_service() {
+    let runtime = Runtime::new().unwrap();
+    let directory = Directory::new("nginx-route");
+    let [a, b] = ["a", "b"].map(|id| serve_failing_node(&runtime, id, ""));
+    let (mut nginx, front) = start(&directory, [&a, &b], "max_fails=2 fail_timeout=1h");
+    nginx.wait("both", || answering(&front) == only(&["a", "b"]));
+
+    for _ in 0..5 {
+        assert_eq!(get(&format!("http://{front}/ping")).0, 503);
+    }
+    assert_eq!(answering(&front), only(&["a", "b"]));
+}
+
+#[test]
+fn a_node_that_counts_as_failed_serves_when_the_other_one_fails() {
+    let pair = Pair::start("nginx-backup");
+    let nodes = [&pair.a, &pair.b].map(host);
+    let (mut nginx, front) = start(&pair.directory, nodes, "max_fails=2 fail_timeout=1h");
+    nginx.wait("both", || answering(&front) == only(&["a", "b"]));
+
+    pair.directory.remove("db-b");
+    pair.b.wait_for("/ready", 503);
+    assert_eq!(answering(&front), only(&["a"]));
+
+    // The first backup entry is that of the node which fails now.
+    pair.directory.write("db-b");
+    pair.directory.remove("db-a");
+    pair.b.wait_for("/", 200);
+    pair.a.wait_for("/ready", 503);
+    assert_eq!(answering(&front), only(&["b"]));
+}
+
+#[test]
+fn a_post_runs_once_even_if_all_nodes_count_as_failed() {
+    let runtime = Runtime::new().unwrap();
+    let directory = Directory::new("nginx-post");
+    let failures = Arc::default();
+    let [a, b] = ["a", "b"].map(|id| serve_failing_routes(&runtime, id, &failures));
+    let (mut nginx, front) = start(&directory, [&a, &b], "max_fails=2 fail_timeout=1h");
+    nginx.wait("both", || answering(&front) == only(&["a", "b"]));
+
+    let url = format!("http://{front}/orders");
+    for sent in 1..=10 {
+        run("curl", &["-sS", "--data", "order", &url], "");
+        assert_eq!(failures.load(Ordering::SeqCst), sent);
+    }
+}
+
+#[test]
+fn a_route_that_only_resembles_a_health_endpoint_is_retried() {
+    let runtime = Runtime::new().unwrap();
+    let directory = Directory::new("nginx-lookalike");
+    let a = serve_failing_routes(&runtime, "a", &Arc::default());
+    let b = serve(&runtime, routes("b").fallback(async || "ok"));
+    let (mut nginx, front) = start(&directory, [&a, &b], "max_fails=0");
+    nginx.wait("both", || answering(&front) == only(&["a", "b"]));
+
+    for path in [
+        "/matches/live",
+        "/live/",
+        "/patients/7/health",
+        "/patients/health/checks/7",
+        "/docs/actuator/health/intro",
+        "/health/live/stream",
+    ] {
+        for _ in 0..4 {
+            assert_eq!(get(&format!("http://{front}{path}")).0, 200, "{path}");
+        }
     }
 }
 
