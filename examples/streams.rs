@@ -1,7 +1,7 @@
-//! Server-sent events and a WebSocket that end cleanly in a shutdown.
+//! Server-sent events and a WebSocket that end in a shutdown.
 //!
-//! - `/news` is mostly silent. It needs no code: `with_health` ends the silent event stream of a
-//!   `GET`.
+//! - `/news` is mostly silent. It needs no code: `with_health` cuts off the silent event stream of
+//!   a `GET`, and a browser reconnects.
 //! - `/ticks` never falls silent, so it ends itself when intake stops.
 //! - `/echo` is a WebSocket. It sends a close frame, and the shutdown waits for that.
 #![expect(clippy::print_stdout, reason = "prints its address")]

@@ -221,6 +221,21 @@ fn neither_a_proxy_nor_root_certificates_are_used_for_http() {
 }
 
 #[test]
+fn a_query_without_a_path_goes_to_the_health_endpoint() {
+    let port = raw::serve_http(|mut stream, head| {
+        let is_health = head.starts_with("GET /health?format=ietf ");
+        let failure = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n";
+        let response = if is_health { failure } else { OK };
+        stream.write_all(response.as_bytes()).unwrap();
+    });
+
+    for (rest, code) in [("?format=ietf", 1), ("/?format=ietf", 0)] {
+        let (actual, line) = probe(&[&format!("http://127.0.0.1:{port}{rest}")]);
+        assert_eq!(actual, code, "{line}");
+    }
+}
+
+#[test]
 fn errors_omit_the_query() {
     let cut_off = raw::serve_text("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\na");
     for port in [free_port(), raw::serve(drop), cut_off] {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use health_core::{
     Aggregation, CheckExt, Error, Group, Health, NodeStatus, Outcome, Probe, Registration,
-    ReporterSpec, Status, check_fn,
+    Reporter, ReporterSpec, Status, check_fn,
 };
 use tokio::time::sleep;
 
@@ -360,4 +360,92 @@ async fn probes_count_their_own_checks_with_the_impact_that_was_set() {
         .unwrap();
     settle().await;
     assert_eq!(statuses(), [H, H, U]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_result_judges_only_the_groups_of_its_check() {
+    let health = Health::new();
+    let reporters = ["b", "d"].map(|name| {
+        let group = Group::tagged(format!("of-{name}"), name);
+        health.register_group(group).unwrap();
+        let spec = ReporterSpec::new(name).critical().tag(name);
+        health.register_reporter(spec).unwrap()
+    });
+    health.start().unwrap();
+    reporters.iter().for_each(Reporter::set_healthy);
+    let [b, d] = reporters;
+
+    // Each judgement writes a new message.
+    let message = || health.group_verdict("of-d").unwrap().message;
+    let before = message();
+    b.set_unhealthy("full");
+    assert!(Arc::ptr_eq(&before, &message()));
+    assert_eq!([verdict(&health, "of-b"), verdict(&health, "of-d")], [U, H]);
+
+    // The groups keep their members while other checks come and go.
+    health.register(part("a", Status::Degraded)).unwrap();
+    health.register(part("c", Status::Degraded)).unwrap();
+    health.unregister("a").unwrap();
+    b.set_healthy();
+    d.set_unhealthy("full");
+    assert_eq!([verdict(&health, "of-b"), verdict(&health, "of-d")], [H, U]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_follows_a_critical_group_that_it_lists_at_once() {
+    let health = Health::new();
+    let db = health.register_reporter(ReporterSpec::new("db")).unwrap();
+    let outer = Group::listed("outer", ["inner"]);
+    health.register_group(outer).unwrap();
+    let inner = Group::listed("inner", ["db"]).critical();
+    health.register_group(inner).unwrap();
+    health.start().unwrap();
+
+    db.set_healthy();
+    assert_eq!(verdict(&health, "outer"), H);
+
+    db.set_unhealthy("full");
+    assert_eq!(verdict(&health, "outer"), U);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_is_not_healthy_before_one_of_its_members_has_run() {
+    for (aggregation, unknown) in [
+        (Aggregation::WorstOf, D),
+        (Aggregation::All, U),
+        (Aggregation::Any, U),
+        (Aggregation::Quorum(1), U),
+        (Aggregation::score(), U),
+    ] {
+        let health = Health::new();
+        let group = Group::tagged("storage", "db").aggregation(aggregation);
+        health.register_group(group).unwrap();
+        health.start().unwrap();
+        let member = |name: &str| check_fn(name, |_| async {}).tag("db");
+        let assert_unknown = |when: &str| {
+            let report = health.group_report("storage").unwrap();
+            assert_eq!(report.status, unknown, "{aggregation:?}, {when}");
+            assert!(report.message.ends_with("db (no result yet)"), "{when}");
+            assert!(report.score < 1e-6, "{when}");
+            assert_eq!(health.verdict(Probe::Ready).status, H, "{when}");
+        };
+
+        health.register(member("db")).unwrap();
+        assert_unknown("registered");
+        health.replace(member("db")).unwrap();
+        assert_unknown("replaced before its first run");
+        settle().await;
+        assert_eq!(verdict(&health, "storage"), H);
+
+        // Replacing a member that passes is no outage, and neither is adding another one.
+        health.replace(member("db")).unwrap();
+        health.replace(member("db")).unwrap();
+        health.register(member("other")).unwrap();
+        assert_eq!(verdict(&health, "storage"), H, "{aggregation:?}");
+
+        health.unregister("other").unwrap();
+        health.disable("db").unwrap();
+        health.enable("db").unwrap();
+        assert_unknown("enabled again");
+    }
 }

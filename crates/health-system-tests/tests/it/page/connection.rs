@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::{Router, body::Body, extract::Request, middleware::map_response, response::Response};
-use futures_util::StreamExt;
+use futures_util::{StreamExt, stream};
 use health_http::{HealthService, axum::RouterExt};
 use health_testkit::server::free_port;
 
@@ -251,5 +251,32 @@ fn the_page_starts_afresh_when_another_process_responds() {
             // The same process sends only the changes.
             browser.until("node.checks.length === 0").await;
         }
+    });
+}
+
+#[test]
+fn an_event_source_reconnects_after_a_shutdown_has_cut_off_its_stream() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let health = health_core::Health::new();
+    let news = async || {
+        let event = stream::iter([std::io::Result::Ok("retry: 10\ndata: news\n\n")]);
+        let body = Body::from_stream(event.chain(stream::pending()));
+        ([("content-type", "text/event-stream")], body)
+    };
+    let app = Router::new().route("/news", axum::routing::get(news));
+    let app = app.with_health(HealthService::builder(&health).details());
+    let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0"));
+    let listener = listener.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    runtime.spawn(axum::serve(listener, app).into_future());
+
+    browse(async |browser| {
+        browser.go_to(&address).await;
+        let listen = "window.news = 0, new EventSource('/news').onmessage = () => news++, true";
+        browser.eval(listen).await;
+        browser.until("news === 1").await;
+
+        health.close_streams();
+        browser.until("news > 1").await;
     });
 }
