@@ -93,7 +93,10 @@ fn the_system_roots_are_read_like_any_bundle() {
         let refused = Tls::default().client_config().unwrap_err().to_string();
         assert!(refused.contains("SSL_CERT_FILE"), "{refused}");
 
-        fs::write(&file, &bundle).unwrap();
+        // As in Nix's bundle.
+        let trusted = Authority::named("C").root;
+        let trusted = trusted.replace("CERTIFICATE", "TRUSTED CERTIFICATE");
+        fs::write(&file, format!("{bundle}{trusted}")).unwrap();
         let server = https_server(&authority);
         block_on(passes(https_check(&server)));
     });

@@ -55,6 +55,21 @@ pub fn certificates(
     file: &[u8],
     role: &'static str,
 ) -> Result<Vec<CertificateDer<'static>>, PemError> {
+    let text = normalize(file);
+    let read = reject_other_formats(&text).and_then(|()| parse_certificates(&text));
+    read.map_err(|problem| PemError { role, problem })
+}
+
+/// Reads the roots of a file that the system maintains. Like other users of rustls, it leaves out
+/// those in OpenSSL's `TRUSTED CERTIFICATE` format, which may be there to be distrusted.
+///
+/// # Errors
+///
+/// Fails if the file has no certificate, or one that is damaged.
+pub fn system_certificates(
+    file: &[u8],
+    role: &'static str,
+) -> Result<Vec<CertificateDer<'static>>, PemError> {
     parse_certificates(&normalize(file)).map_err(|problem| PemError { role, problem })
 }
 
@@ -82,12 +97,30 @@ pub fn normalize(file: &[u8]) -> String {
     lines.flat_map(|line| [line, "\n"]).collect()
 }
 
-fn parse_certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, Problem> {
+/// Fails if a certificate is only in a format that the parser skips. Nix's bundle has each root
+/// twice, once followed by OpenSSL's trust settings.
+fn reject_other_formats(text: &str) -> Result<(), Problem> {
+    const TRUSTED: &str = "TRUSTED CERTIFICATE";
     let labels = labels(text)?;
-    let is_other_format = |label: &&str| label.ends_with(" CERTIFICATE") || *label == "PKCS7";
-    if labels.iter().any(is_other_format) {
+    let mut others = labels.iter().filter(|label| **label != TRUSTED);
+    if others.any(|label| label.ends_with(" CERTIFICATE") || *label == "PKCS7") {
         return Err(Problem::OtherFormat);
     }
+    if !labels.contains(&TRUSTED) {
+        return Ok(());
+    }
+
+    let plain = parse_certificates(text).map_err(|_| Problem::OtherFormat)?;
+    let relabelled = text.replace(TRUSTED, "CERTIFICATE");
+    let has_plain_form = |der: &[u8]| plain.iter().any(|root| der.starts_with(root));
+    CertificateDer::pem_slice_iter(relabelled.as_bytes())
+        .all(|der| der.is_ok_and(|der| has_plain_form(&der)))
+        .then_some(())
+        .ok_or(Problem::OtherFormat)
+}
+
+fn parse_certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, Problem> {
+    let labels = labels(text)?;
     if !labels.contains(&"CERTIFICATE") {
         let has_key = labels.iter().any(|label| label.ends_with("PRIVATE KEY"));
         return Err(if has_key {
@@ -181,6 +214,18 @@ mod tests {
         "-----BEGIN CERTIFICATE-----\nMAQB\nAgME\n-----END CERTIFICATE-----\n";
     const KEY: &str = "-----BEGIN PRIVATE KEY-----\nMAQB\nAgME\n-----END PRIVATE KEY-----\n";
 
+    /// A certificate in OpenSSL's format, with another `end`.
+    fn trusted(end: &str) -> String {
+        let trusted = CERTIFICATE.replace("CERTIFICATE", "TRUSTED CERTIFICATE");
+        trusted.replace("AgME", end)
+    }
+
+    #[test]
+    fn the_system_may_have_further_roots_in_another_format() {
+        let file = format!("{CERTIFICATE}{}", trusted("AgMFMAA="));
+        assert_eq!(system_certificates(file.as_bytes(), "it").unwrap().len(), 1);
+    }
+
     #[test]
     fn each_certificate_is_read_or_the_file_is_refused() {
         let bundle = |second: &str| format!("{CERTIFICATE}{second}");
@@ -218,9 +263,11 @@ mod tests {
             (changed("AgME", ""), Err(Problem::Damaged)),
             (changed("AgME", "Ag!E"), Err(Problem::Damaged)),
             (
-                changed("CERTIFICATE", "TRUSTED CERTIFICATE"),
+                changed("CERTIFICATE", "X509 CERTIFICATE"),
                 Err(Problem::OtherFormat),
             ),
+            (bundle(&trusted("AgMEMAA=")), Ok(1)),
+            (bundle(&trusted("AgMFMAA=")), Err(Problem::OtherFormat)),
             (KEY.to_owned(), Err(Problem::KeyAsCertificate)),
             ("/tls/ca.crt".to_owned(), Err(Problem::NoCertificate)),
         ] {
