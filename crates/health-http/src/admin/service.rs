@@ -186,7 +186,7 @@ async fn run_audited(
     arguments: Value,
 ) -> Result<String, CommandError> {
     let log = audit_log(health);
-    let what = health.redact(&describe(command.name(), &arguments));
+    let what = describe(health, command.name(), &arguments);
     let summary = command
         .summary(&arguments)
         .unwrap_or_else(|| Summary::of_member(command.name(), &health.report().node_id));
@@ -199,7 +199,7 @@ async fn run_audited(
     };
 
     let outcome = match &result {
-        Ok(result) => describe("done", &result.parse().unwrap_or_default()),
+        Ok(result) => describe(health, "done", &result.parse().unwrap_or_default()),
         Err(error) => format!("failed: {error}"),
     };
     // The error may quote a document or a panic.
@@ -223,7 +223,7 @@ async fn with_timeout<T>(
 }
 
 /// `title`, followed by the fields of `object` as `name=value`.
-fn describe(title: &str, object: &Value) -> String {
+fn describe(health: &Health, title: &str, object: &Value) -> String {
     let mut words = vec![title.to_owned()];
     let fields = object.as_object().into_iter().flatten();
     for (name, value) in fields.filter(|(_, value)| !value.is_null()) {
@@ -235,7 +235,8 @@ fn describe(title: &str, object: &Value) -> String {
             let hash = hex::encode(digest(&SHA256, content.as_bytes()));
             text = format!("({} bytes, SHA-256 {hash})", content.len());
         }
-        words.push(format!("{name}={text}"));
+        // Each alone, because the mask of a private key extends to the end of its text.
+        words.push(health.redact(&format!("{name}={text}")));
     }
     words.join(" ")
 }
@@ -276,11 +277,23 @@ fn set_local_maintenance(
 
 #[cfg(test)]
 mod tests {
+    use health_core::Health;
+
+    #[test]
+    fn a_private_key_masks_no_other_argument() {
+        let document = "-----BEGIN PRIVATE KEY-----MAQB";
+        let arguments = serde_json::json!({"document": document, "name": "limits"});
+        assert_eq!(
+            super::describe(&Health::new(), "set", &arguments),
+            "set document=\"-----BEGIN *** name=\"limits\""
+        );
+    }
+
     #[test]
     fn a_long_value_is_recorded_by_the_hash_of_its_content() {
         let arguments = serde_json::json!({"document": "\"a\"\n".repeat(100), "name": "limits"});
         assert_eq!(
-            super::describe("set", &arguments),
+            super::describe(&Health::new(), "set", &arguments),
             "set document=(400 bytes, SHA-256 1686b7c0d58ee1c2922f1a692eef83c584c226c4cc6267dd9c660446b8352521) name=\"limits\""
         );
     }
