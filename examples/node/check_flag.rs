@@ -1,5 +1,6 @@
 //! Parses the values of `--check` and `--file-check`.
 
+use health_core::integration::text::trim;
 use health_core::{CheckExt, Registration};
 
 /// `NAME=TARGET[:critical][:live][:startup]`.
@@ -32,7 +33,7 @@ impl CheckFlag {
 /// A target may contain colons: only the known words at its end are options.
 pub(crate) fn parse(text: &str) -> Result<CheckFlag, String> {
     const INVALID: &str = "expected NAME=PATH or NAME=URL";
-    let (name, mut target) = text.split_once('=').ok_or(INVALID)?;
+    let (name, mut target) = trim(text).split_once('=').ok_or(INVALID)?;
     let mut critical = false;
     let mut live = false;
     let mut startup = false;
@@ -45,7 +46,8 @@ pub(crate) fn parse(text: &str) -> Result<CheckFlag, String> {
         }
         target = rest;
     }
-    if name.is_empty() || target.is_empty() {
+    // A URL without a name has an `=` in its query, and errors would show its start as the name.
+    if name.is_empty() || name.contains("://") || target.is_empty() {
         return Err(INVALID.to_owned());
     }
     Ok(CheckFlag {
@@ -70,6 +72,7 @@ mod tests {
             ("a=/x:critical:y", "/x:critical:y", ""),
             ("a=C:\\x:live", "C:\\x", "l"),
             ("a=tcp://b:80:critical", "tcp://b:80", "c"),
+            ("a=/x:critical\n", "/x", "c"),
             ("a=/x=y", "/x=y", ""),
             ("a=critical", "critical", ""),
         ] {

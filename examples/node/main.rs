@@ -13,7 +13,6 @@ mod worker;
 use std::error::Error;
 use std::process::ExitCode;
 
-use clap::Parser;
 use health_core::Health;
 use health_examples::{USAGE, fail, print};
 use health_http::server::{Address, BindError, ServerHandle};
@@ -27,7 +26,7 @@ use flags::{Flags, Log};
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> ExitCode {
-    let flags = Flags::parse();
+    let flags = flags::parse();
     logging::install(flags.log);
     match run(&flags).await {
         Ok(report) => {

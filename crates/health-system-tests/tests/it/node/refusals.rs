@@ -39,6 +39,22 @@ fn invalid_flags_end_with_2() {
 }
 
 #[test]
+fn a_secret_in_the_wrong_place_is_not_shown() {
+    for (flag, value) in [
+        ("--check", "postgres://app:hunter2@127.0.0.1:1/db"),
+        ("--check", "postgres://app:hunter2@127.0.0.1:1/db?a=b"),
+        ("--token-file", "hunter2-hunter2-hunter2"),
+    ] {
+        let (code, error) = run_failing(&[flag, value]);
+        assert_eq!(code, Some(2), "{error}");
+        assert!(
+            error.contains(flag) && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
 fn an_address_in_use_ends_with_1() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
