@@ -1,6 +1,7 @@
 //! What the errors of the client mean.
 
 use std::error::Error as _;
+use std::fmt::Display;
 use std::io;
 
 use async_nats::{ConnectError, ConnectErrorKind, PublishError, SubscribeError};
@@ -23,8 +24,12 @@ pub(crate) enum ClientError {
 pub(crate) fn server_error(error: ClientError) -> ServerError {
     match error {
         ClientError::Lost => ServerError::new(ErrorKind::Ended),
-        other => ServerError::new(ErrorKind::Other).quoting(other),
+        other => client_error(other),
     }
+}
+
+pub(crate) fn client_error(error: impl Display) -> ServerError {
+    ServerError::new(ErrorKind::Other).quoting(error)
 }
 
 pub(crate) fn connect_error(error: &ConnectError) -> ServerError {

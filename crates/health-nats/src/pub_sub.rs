@@ -9,6 +9,7 @@ use health_core::BoxError;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;
+use crate::error::client_error;
 
 /// An adapter that lets a `PubSubCheck` from `health-checks` send a message through a NATS subject.
 #[derive(Debug)]
@@ -39,26 +40,25 @@ impl NatsPubSub {
 #[async_trait]
 impl PubSub for NatsPubSub {
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
-        let connection = self.source.open().await;
-        let connection = connection.map_err(|error| error.into_error(NAME))?;
-        let subscriber = connection.client.subscribe(topic.to_owned()).await?;
-        // Once a later message has arrived, the server has processed the subscription.
-        connection.echo().await?;
-        let client = connection.client.clone();
-        self.source.keep(connection);
-        Ok(Box::new(Subscription { subscriber, client }))
+        let subscription = self.source.call(async |connection| {
+            let client = connection.client.clone();
+            let result = client.subscribe(topic.to_owned()).await;
+            let subscriber = result.map_err(client_error)?;
+            // Once a later message has arrived, the server has processed the subscription.
+            connection.echo().await?;
+            Ok(Box::new(Subscription { subscriber, client }) as Box<dyn Messages>)
+        });
+        subscription.await.map_err(|error| error.into_error(NAME))
     }
 
     async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError> {
-        let connection = self.source.open().await;
-        let connection = connection.map_err(|error| error.into_error(NAME))?;
-        let client = &connection.client;
-        client
-            .publish(topic.to_owned(), message.to_vec().into())
-            .await?;
-        client.flush().await?;
-        self.source.keep(connection);
-        Ok(())
+        let published = self.source.call(async |connection| {
+            let client = &connection.client;
+            let sent = client.publish(topic.to_owned(), message.to_vec().into());
+            sent.await.map_err(client_error)?;
+            client.flush().await.map_err(client_error)
+        });
+        published.await.map_err(|error| error.into_error(NAME))
     }
 }
 

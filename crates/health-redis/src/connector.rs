@@ -43,8 +43,6 @@ pub(crate) struct Connector {
 
 pub(crate) struct Connection {
     pub(crate) commands: MultiplexedConnection,
-    /// The node of a redirection; `None` for the server of the URL.
-    pub(crate) node: Option<Node>,
     /// Drives a TLS connection, and closes it when dropped.
     _driver: JoinSet<()>,
 }
@@ -147,7 +145,6 @@ impl Connector {
             let (commands, driver) = opened.await.map_err(server_error)?;
             Ok(Connection {
                 commands,
-                node: node.cloned(),
                 _driver: JoinSet::from_iter([driver]),
             })
         })
@@ -164,7 +161,6 @@ impl Connector {
         let commands = client.get_multiplexed_async_connection_with_config(&config);
         Ok(Connection {
             commands: commands.await.map_err(server_error)?,
-            node: node.cloned(),
             _driver: JoinSet::new(),
         })
     }

@@ -83,6 +83,7 @@ impl Executor for CustomClient<Row> {
         Ok(ResultSet {
             rows: rows.into_iter().map(TextRow).collect(),
             latency_ms,
+            rejected_login: None,
         })
     }
 }

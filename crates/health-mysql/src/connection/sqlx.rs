@@ -43,6 +43,7 @@ fn result_set(rows: Vec<MySqlRow>, latency_ms: f64) -> ResultSet {
     ResultSet {
         rows: rows.into_iter().map(|row| text_row(&row)).collect(),
         latency_ms,
+        rejected_login: None,
     }
 }
 

@@ -94,7 +94,7 @@ impl Executor for CustomClient<String> {
         Ok(ResultSet {
             rows: rows.ok_or_else(|| ServerError::new(ErrorKind::UnexpectedAnswer))?,
             latency_ms,
-            tls: None,
+            ..ResultSet::default()
         })
     }
 }

@@ -40,7 +40,7 @@ fn result_set(rows: Vec<PgRow>, latency_ms: f64) -> ResultSet {
     ResultSet {
         rows: rows.into_iter().map(|row| columns(&row)).collect(),
         latency_ms,
-        tls: None,
+        ..ResultSet::default()
     }
 }
 
