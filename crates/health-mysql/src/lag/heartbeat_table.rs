@@ -6,7 +6,7 @@ use health_checks::InvalidSettings;
 use health_checks::server::ErrorKind;
 use health_lag::SourceError;
 
-use super::query::{deadline, query, source_error, unexpected_answer, value, write};
+use super::query::{explain, query, source_error, unexpected_answer, value, write};
 use crate::NAME;
 use crate::connection::{ConnectionSource, NO_TABLE};
 
@@ -103,7 +103,7 @@ impl HeartbeatTable {
 
 /// Selects one value; `None` if its row or table does not exist.
 async fn microseconds(source: &ConnectionSource, sql: &str) -> Result<Option<u64>, SourceError> {
-    let answer = match source.select(sql, deadline()).await {
+    let answer = match explain(source, |deadline| source.select(sql, deadline)).await {
         Ok(answer) => answer,
         Err(error) if matches!(error.kind(), &NO_TABLE | ErrorKind::NoDatabase) => {
             return Ok(None);

@@ -7,7 +7,7 @@ use health_checks::server;
 use health_core::integration::lock;
 use health_lag::SourceError;
 
-use super::query::{deadline, source_error};
+use super::query::{explain, source_error};
 use super::topology::Server;
 use crate::connection::{ConnectionSource, READ_ONLY};
 
@@ -38,7 +38,10 @@ impl Primary {
             return Ok(server);
         }
         let sql = format!("SELECT {READ_ONLY}");
-        let closed = self.source.query_primary(&sql, deadline()).await;
+        let closed = explain(&self.source, |deadline| {
+            self.source.query_primary(&sql, deadline)
+        })
+        .await;
         closed.map_err(source_error)?;
         // The rest of the poll uses the new connection, which may lead to another server.
         Server::query(&self.source).await

@@ -16,12 +16,26 @@ pub(super) fn deadline() -> Instant {
     server::now() + TIMEOUT
 }
 
+/// Runs `queries` with a deadline, and finds the reason if they wait for a pool in vain.
+pub(super) async fn explain<T, F>(
+    source: &ConnectionSource,
+    queries: impl FnOnce(Instant) -> F,
+) -> Result<T, ServerError>
+where
+    F: Future<Output = Result<T, ServerError>>,
+{
+    let deadline = deadline();
+    server::explain(source.pool(), deadline, queries(deadline)).await
+}
+
 pub(super) async fn query(source: &ConnectionSource, sql: &str) -> Result<ResultSet, SourceError> {
-    source.query(sql, deadline()).await.map_err(source_error)
+    let response = explain(source, |deadline| source.query(sql, deadline)).await;
+    response.map_err(source_error)
 }
 
 pub(super) async fn write(source: &ConnectionSource, sql: &str) -> Result<(), SourceError> {
-    source.write(sql, deadline()).await.map_err(source_error)
+    let response = explain(source, |deadline| source.write(sql, deadline)).await;
+    response.map_err(source_error)
 }
 
 /// A column of the first row of an answer.

@@ -1,9 +1,11 @@
 //! Which server follows which: channels, cascades and promotions.
 
+use std::time::Instant;
+
 use health_checks::server::ServerError;
 use health_lag::SourceError;
 
-use super::query::{deadline, source_error};
+use super::query::{explain, source_error};
 use crate::connection::{ConnectionSource, READ_ONLY};
 use crate::replication::{Channel, is_mariadb};
 
@@ -23,16 +25,16 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) async fn query(source: &ConnectionSource) -> Result<Self, SourceError> {
-        Self::read(source).await.map_err(source_error)
+        let server = explain(source, |deadline| Self::read(source, deadline)).await;
+        server.map_err(source_error)
     }
 
-    async fn read(source: &ConnectionSource) -> Result<Self, ServerError> {
+    async fn read(source: &ConnectionSource, deadline: Instant) -> Result<Self, ServerError> {
         // Only MariaDB executes the comment.
         let sql = format!(
             "SELECT {READ_ONLY}, @@global.server_id, @@global.log_bin, @@version, \
              CONCAT(@@global.hostname, ':', @@global.port) /*M! , @@global.gtid_domain_id */"
         );
-        let deadline = deadline();
         let row = source.query(&sql, deadline).await?;
         let version: String = row.value(3)?;
         Ok(Self {

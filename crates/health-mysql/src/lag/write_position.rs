@@ -2,7 +2,7 @@
 
 use health_lag::{Position, SourceError};
 
-use super::query::{query, value};
+use super::query::{deadline, source_error, value};
 use super::transactions::{position, set};
 use crate::connection::{ConnectionSource, READ_ONLY, is_off};
 
@@ -45,9 +45,6 @@ use crate::connection::{ConnectionSource, READ_ONLY, is_off};
 /// ```
 pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Position, SourceError> {
     let primary = primary.into();
-    if let Some(pool) = primary.pool() {
-        pool.disable_login();
-    }
     // After a switchover, a second query through a pool could reach another server. MariaDB
     // executes only the first comment, and MySQL only the second.
     let sql = format!(
@@ -55,7 +52,11 @@ pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Posi
          /*M! , @@global.gtid_binlog_pos, 'MariaDB' */ \
          /*!50700 , @@global.gtid_executed, @@global.gtid_mode */"
     );
-    let row = query(&primary, &sql).await?;
+    // Without a login that explains a wait, because each request of a busy service would open one.
+    let row = primary
+        .query(&sql, deadline())
+        .await
+        .map_err(source_error)?;
     if !is_off(&value::<String>(&row, 0)?) {
         return Err(SourceError::new("the primary is read-only"));
     }

@@ -1,8 +1,9 @@
 //! The position that a standby must reach to have a committed write.
 
+use health_checks::server;
 use health_lag::{Position, SourceError};
 
-use super::{leader, position, query, unexpected_answer};
+use super::{TIMEOUT, leader, position, source_error, unexpected_answer};
 use crate::connection::{ConnectionSource, Target};
 
 /// Only the insert position covers asynchronous commits. On a quiet primary a standby may not reach
@@ -56,10 +57,11 @@ const SQL: &str = concat!(
 /// ```
 pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Position, SourceError> {
     let primary = primary.into();
-    if let Some(pool) = primary.pool() {
-        pool.disable_login();
-    }
-    let rows = query(&primary, SQL, Target::Primary).await?;
+    // Without a login that explains a wait, because each request of a busy service would open one.
+    let response = primary
+        .query(SQL, Target::Primary, server::now() + TIMEOUT)
+        .await;
+    let rows = response.map_err(source_error)?.rows;
     let [inserted, primary] = rows.as_slice() else {
         return Err(unexpected_answer());
     };
