@@ -22,3 +22,5 @@ mod token;
 
 pub use key_value::{KeyValue, KeyValueCheck};
 pub use pub_sub::{Messages, PubSub, PubSubCheck};
+#[doc(hidden)]
+pub use round_trip::Warning;

@@ -48,6 +48,7 @@ pub(crate) fn connect_error(error: &ConnectError) -> ServerError {
         ConnectErrorKind::Dns => ErrorKind::Unreachable,
         ConnectErrorKind::Tls => ErrorKind::Tls,
         _ if is_at_limit => ErrorKind::TooManyConnections,
+        _ if cause.is::<async_nats::ServerError>() => ErrorKind::Code("an error".to_owned()),
         _ => io.map_or(ErrorKind::Other, ErrorKind::from_io),
     };
     ServerError::new(kind).quoting(cause)

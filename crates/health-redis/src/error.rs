@@ -55,7 +55,7 @@ pub(crate) fn multiplexed_error(error: RedisError) -> ServerError {
 fn error_reply(code: &str, words: &str) -> ServerError {
     let words = without_arguments(words);
     let kind = match code {
-        "NOAUTH" | "WRONGPASS" => ErrorKind::Credentials,
+        "NOAUTH" | "WRONGPASS" | "DENIED" => ErrorKind::Credentials,
         "NOPERM" => ErrorKind::Permission,
         "ERR" if words.starts_with("max number of clients") => ErrorKind::TooManyConnections,
         _ => return ServerError::new(ErrorKind::Code(code.to_owned())).quoting(words),
@@ -75,7 +75,9 @@ pub(crate) fn pool_error(error: deadpool_redis::PoolError, has_connections: bool
     use deadpool_redis::{PoolError, TimeoutType};
 
     let kind = match error {
-        PoolError::Backend(error) if has_connections => return extra_login_error(error),
+        PoolError::Backend(error) if has_connections => {
+            return extra_login_error(server_error(error));
+        }
         PoolError::Backend(error) => return server_error(error),
         PoolError::Closed => ErrorKind::PoolClosed,
         PoolError::Timeout(TimeoutType::Wait) => ErrorKind::TimedOut(Stage::Pool),
@@ -85,10 +87,9 @@ pub(crate) fn pool_error(error: deadpool_redis::PoolError, has_connections: bool
     ServerError::new(kind).with_error(error)
 }
 
-/// Converts the error of a new connection to a server to which a pool has other connections.
-#[cfg(feature = "deadpool")]
-pub(crate) fn extra_login_error(error: RedisError) -> ServerError {
-    match server_error(error) {
+/// Converts the error of a new connection to a server to which other connections are open.
+pub(crate) fn extra_login_error(error: ServerError) -> ServerError {
+    match error {
         // A server at `maxclients` says so and closes the connection. The client reports only the
         // closing.
         error if *error.kind() == ErrorKind::Ended => {

@@ -10,8 +10,8 @@ use health_checks::server::{self, ErrorKind, PoolMonitor, ServerError};
 use health_core::BoxError;
 use redis::{Cmd, FromRedisValue};
 
+use crate::adapter::RejectedLogins;
 use crate::connection::ConnectionSource;
-use crate::error::adapter_error;
 
 /// After this time the server deletes a value that its writer did not delete.
 const EXPIRY_SECONDS: u64 = 300;
@@ -27,11 +27,15 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(5);
 /// key, and so tests a random shard. Once a run has met a dead shard, the check fails until that
 /// shard's slots are served again. [`RedisCheck`](crate::RedisCheck) reports a dead shard as soon
 /// as the cluster does.
+///
+/// If the server rejects a login that a run needs, as for another shard, the check is degraded
+/// while an open connection responds, and unhealthy after 30 minutes.
 #[derive(Debug)]
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisKeyValue {
     source: ConnectionSource,
     pool: PoolMonitor,
+    logins: RejectedLogins,
 }
 
 impl RedisKeyValue {
@@ -41,6 +45,7 @@ impl RedisKeyValue {
         Self {
             pool: PoolMonitor::new(source.pool()),
             source,
+            logins: RejectedLogins::default(),
         }
     }
 
@@ -62,8 +67,9 @@ impl RedisKeyValue {
         self
     }
 
-    async fn query<T: FromRedisValue>(&self, command: &Cmd) -> Result<T, BoxError> {
-        let response = self.source.query(command).await.map_err(adapter_error)?;
+    async fn query<T: FromRedisValue + Send>(&self, command: &Cmd) -> Result<T, BoxError> {
+        let response = self.source.query(command).await;
+        let response = self.logins.judge(&self.source, response).await?;
         self.pool.record_response();
         Ok(response)
     }

@@ -21,6 +21,7 @@
 //! sources for `health-lag`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+mod adapter;
 mod availability;
 mod check;
 mod connection;

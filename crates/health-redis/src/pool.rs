@@ -15,12 +15,12 @@ pub(crate) struct SharedPool(pub(crate) deadpool_redis::Pool);
 impl SharedPool {
     pub(crate) async fn acquire(&self) -> Result<Connection, ServerError> {
         let connection = self.0.get().await;
-        connection.map_err(|error| pool_error(error, self.has_connections()))
+        connection.map_err(|error| pool_error(error, self.has_connections()).of_login())
     }
 
     /// Whether the pool has connections, and all are in use.
     pub(crate) fn is_exhausted(&self) -> bool {
-        self.has_connections() && self.0.status().available == 0
+        self.has_connections() && !self.has_idle_connection()
     }
 }
 
@@ -28,6 +28,10 @@ impl SharedPool {
 impl Pool for SharedPool {
     fn has_connections(&self) -> bool {
         self.0.status().size > 0
+    }
+
+    fn has_idle_connection(&self) -> bool {
+        self.0.status().available > 0
     }
 
     async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
@@ -44,9 +48,10 @@ impl Pool for SharedPool {
     fn login(&self) -> Option<Login> {
         let pool = self.0.clone();
         Some(Box::pin(async move {
-            let mut connection = pool.manager().create().await.map_err(extra_login_error)?;
+            let convert = |error| extra_login_error(server_error(error));
+            let mut connection = pool.manager().create().await.map_err(convert)?;
             let response = redis::cmd("PING").exec_async(&mut connection).await;
-            response.map_err(extra_login_error)
+            response.map_err(convert)
         }))
     }
 }

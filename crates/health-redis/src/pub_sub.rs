@@ -7,24 +7,30 @@ use async_trait::async_trait;
 use futures_util::StreamExt;
 use health_checks::InvalidSettings;
 use health_checks::distributed::{Messages, PubSub};
+use health_checks::server::ServerError;
 use health_checks::tls::Tls;
 use health_core::BoxError;
 use redis::Client;
 use redis::aio::PubSubStream;
 
+use crate::adapter::RejectedLogins;
 use crate::connection::ConnectionSource;
 use crate::connector::Connector;
-use crate::error::{adapter_error, server_error};
+use crate::error::{adapter_error, extra_login_error, server_error};
 
 /// An adapter that lets a `PubSubCheck` from `health-checks` send a message through a Redis
 /// channel.
 ///
 /// It keeps one connection for publishing. Each subscription has a dedicated connection, as Redis
 /// requires; dropping the subscription closes it. In a cluster, both use the node of the URL.
+///
+/// If the server rejects the login of a subscription, the check is degraded while the connection
+/// for publishing responds, and unhealthy after 30 minutes.
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisPubSub {
     connector: Arc<Connector>,
     publisher: ConnectionSource,
+    logins: RejectedLogins,
 }
 
 impl RedisPubSub {
@@ -59,7 +65,15 @@ impl RedisPubSub {
         Self {
             publisher: ConnectionSource::dedicated(Arc::clone(&connector)),
             connector,
+            logins: RejectedLogins::default(),
         }
+    }
+
+    async fn open_subscription(&self, topic: &str) -> Result<Subscription, ServerError> {
+        let connection = self.connector.subscriber().await;
+        let mut connection = connection.map_err(ServerError::of_login)?;
+        connection.subscribe(topic).await.map_err(server_error)?;
+        Ok(Subscription(connection.into_on_message()))
     }
 }
 
@@ -73,10 +87,12 @@ impl fmt::Debug for RedisPubSub {
 #[async_trait]
 impl PubSub for RedisPubSub {
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
-        let mut connection = self.connector.subscriber().await.map_err(adapter_error)?;
-        let subscribed = connection.subscribe(topic).await;
-        subscribed.map_err(server_error).map_err(adapter_error)?;
-        Ok(Box::new(Subscription(connection.into_on_message())))
+        let mut subscription = self.open_subscription(topic).await;
+        if self.publisher.has_idle_connection() {
+            subscription = subscription.map_err(extra_login_error);
+        }
+        let subscription = self.logins.judge(&self.publisher, subscription).await?;
+        Ok(Box::new(subscription))
     }
 
     async fn publish(&self, topic: &str, message: &[u8]) -> Result<(), BoxError> {

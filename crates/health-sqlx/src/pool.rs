@@ -82,7 +82,7 @@ where
 
     async fn acquire(&self) -> Result<PoolConnection<DB>, ServerError> {
         let connection = self.retries.acquire(self.pool.acquire()).await;
-        connection.map_err(|error| server_error(error, self.classify))
+        connection.map_err(|error| server_error(error, self.classify).of_login())
     }
 }
 
@@ -94,6 +94,10 @@ where
     /// `sqlx` also counts the connections that it is opening.
     fn has_connections(&self) -> bool {
         self.pool.size() > 0
+    }
+
+    fn has_idle_connection(&self) -> bool {
+        self.pool.num_idle() > 0
     }
 
     async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {

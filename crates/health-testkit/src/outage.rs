@@ -10,15 +10,13 @@ use health_core::{CheckExt, CheckState, CheckStatus, Probe, Registration, model:
 
 use crate::harness::{Monitored, WAIT_LIMIT, run_command};
 use crate::server::Server;
+use crate::warnings::BUSY_TIMEOUT;
 
 /// The timeout of a run while the dependency hangs.
 const HANG_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout of a run while the dependency is down. Only clients that wait for its return reach
 /// it.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout of a run on a full pool. Three quarters of it must suffice for a login on a busy
-/// machine.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asserts that critical checks on pools that `fill_pools` has just filled are degraded while the
 /// server responds, also after `limit_connections` has made it refuse logins, and unhealthy while

@@ -100,6 +100,36 @@ pub fn start_standby(primary: &Server) -> Server {
     })
 }
 
+/// A `PgBouncer` in transaction mode in front of the `service` database of `server`. It asks for no
+/// password, and `app` may use its console, which is the `pgbouncer` database.
+pub fn start_pooler(server: &Server) -> Server {
+    let upstream = server.port;
+    Server::start(move |directory, port| {
+        let users = directory.join("users");
+        std::fs::write(&users, format!("\"app\" \"{PASSWORD}\"\n")).unwrap();
+        let settings = format!(
+            "[databases]\n\
+             service = host=127.0.0.1 port={upstream}\n\
+             [pgbouncer]\n\
+             listen_addr = 127.0.0.1\n\
+             listen_port = {port}\n\
+             unix_socket_dir =\n\
+             auth_type = trust\n\
+             auth_file = {}\n\
+             admin_users = app\n\
+             pool_mode = transaction\n\
+             ignore_startup_parameters = extra_float_digits\n",
+            users.display()
+        );
+        let path = directory.join("pgbouncer.ini");
+        std::fs::write(&path, settings).unwrap();
+
+        let mut command = as_server_user(Path::new("pgbouncer"));
+        command.arg(path);
+        command
+    })
+}
+
 /// The address of the `service` database.
 pub fn address(user: &str, port: u16) -> String {
     format!("postgres://{user}:{PASSWORD}@127.0.0.1:{port}/service")
@@ -169,8 +199,11 @@ fn program(name: &str) -> Command {
         Some(server) => Path::new(&server).with_file_name(name),
         None => debian_program(name),
     };
+    as_server_user(&path)
+}
 
-    let mut command = Command::new(path);
+fn as_server_user(program: &Path) -> Command {
+    let mut command = Command::new(program);
     if let Some((uid, gid)) = server_user() {
         command.uid(uid).gid(gid);
     }

@@ -2,11 +2,18 @@
 
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use health_core::{CheckExt, CheckState, CheckStatus, Probe, Registration};
 
 use crate::harness::{Monitored, WAIT_LIMIT, pass};
+use crate::log::Log;
 
 const MINUTE: Duration = Duration::from_mins(1);
+/// The timeout of a run on a full pool. Three quarters of it must suffice for a login on a busy
+/// machine.
+pub(crate) const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the service leaves its connections to the pings of a check.
+const IDLE_TIME: Duration = Duration::from_millis(200);
 
 /// Asserts what critical checks with a dedicated connection report after `reject_logins`. They are
 /// degraded and quote the `refusal`. They become unhealthy after 30 minutes, or after
@@ -42,7 +49,7 @@ pub async fn rejected_logins_only_degrade(
 }
 
 /// Asserts that a lag source or an adapter with a dedicated connection keeps working after
-/// `reject_logins`, and fails with the `refusal` after 30 minutes.
+/// `reject_logins`, logs the `refusal` once, and fails with it after 30 minutes.
 ///
 /// The runtime must have one thread.
 pub async fn works_while_logins_are_rejected(
@@ -50,17 +57,79 @@ pub async fn works_while_logins_are_rejected(
     reject_logins: impl Future<Output = ()>,
     refusal: &str,
 ) {
+    let log = Log::up_to(tracing::Level::WARN);
+    let _capture = log.capture();
     let check = start_healthy(check).await;
+    assert!(check.run_after_a_minute().await.is_healthy());
+    assert_eq!(log.lines_with("still work"), [""; 0]);
     reject_logins.await;
 
     for minute in 1..=29 {
         let state = check.run_after_a_minute().await;
         assert!(state.is_healthy(), "minute {minute}: {state:?}");
     }
+    assert_eq!(log.lines_with(refusal).len(), 1, "{}", log.text());
 
     pass(MINUTE).await;
     renew_until(&check, CheckStatus::Unhealthy, refusal).await;
     check.stop().await;
+}
+
+/// Asserts what critical checks on pools report after `reject_logins`, in runs that get no
+/// connection because `take_connections` has taken them. They quote the `refusal`. They are
+/// degraded if the connections were free in between, and otherwise unhealthy within two runs.
+pub async fn pools_degrade_only_while_they_respond<T>(
+    checks: impl IntoIterator<Item = Registration>,
+    reject_logins: impl Future<Output = ()>,
+    take_connections: impl AsyncFn() -> T,
+    refusal: &str,
+) {
+    let start = |check: Registration| start_healthy(check.timeout(BUSY_TIMEOUT));
+    let checks = join_all(checks.into_iter().map(start)).await;
+    let run_all = async || join_all(checks.iter().map(Monitored::run_now)).await;
+    reject_logins.await;
+
+    // On a busy machine a login may time out, or a ping may come too late.
+    let until_degraded = async || {
+        let begin = Instant::now();
+        loop {
+            let connections = take_connections().await;
+            let states = run_all().await;
+            if states.iter().all(|state| {
+                state.status() == CheckStatus::Degraded && state.message().contains(refusal)
+            }) {
+                return connections;
+            }
+            assert!(begin.elapsed() < WAIT_LIMIT, "{states:#?}");
+
+            drop(connections);
+            tokio::time::sleep(IDLE_TIME).await;
+        }
+    };
+
+    let connections = until_degraded().await;
+    run_all().await;
+    for state in run_all().await {
+        assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
+    }
+
+    drop(connections);
+    tokio::time::sleep(IDLE_TIME).await;
+    until_degraded().await;
+    assert!(checks.iter().all(|check| check.passes(Probe::Ready)));
+    join_all(checks.into_iter().map(Monitored::stop)).await;
+}
+
+/// Takes all connections of a pool that cannot open another.
+pub async fn take_all<C, E>(
+    acquire: impl AsyncFn() -> Result<C, E>,
+    size: impl Fn() -> usize,
+) -> Vec<C> {
+    let mut taken = Vec::new();
+    while taken.len() < size() {
+        taken.extend(acquire().await.ok());
+    }
+    taken
 }
 
 /// Asserts that after `fill` has used up a resource of the server, a critical check that is only

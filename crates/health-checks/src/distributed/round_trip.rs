@@ -64,6 +64,11 @@ impl Deadline {
     }
 }
 
+/// The error of an adapter whose server still works for the service. It only degrades the check.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Warning(pub String);
+
 /// Why a round trip failed.
 #[derive(Debug)]
 pub(super) enum RoundTripError {
@@ -88,6 +93,7 @@ impl RoundTripError {
             Self::Timeout(step, waited) => {
                 Outcome::timeout(format!("{step} timed out after {}", HumanDuration(*waited)))
             }
+            Self::Failed(_, error) if error.is::<Warning>() => Outcome::degraded(error.to_string()),
             Self::Failed(step, error) => Outcome::unhealthy(format!("{step} failed: {error}")),
             Self::Changed => {
                 Outcome::unhealthy(format!("integrity violation: the {what} came back changed"))

@@ -3,9 +3,10 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use health_core::integration::lock;
+use health_core::integration::{Redaction, emit, lock};
 
 use super::error::{ErrorKind, ServerError, Stage, within};
+use super::rejection::RejectionPeriod;
 use crate::clock;
 
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
@@ -14,9 +15,6 @@ const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// After this many renewals in a row without a response, the old connections no longer count as
 /// evidence.
 const MAX_FAILED_RENEWALS: u32 = 3;
-/// How long the old connections count while logins are rejected. It is the default lifetime of a
-/// connection in an sqlx pool, so by then a service with such a pool cannot query either.
-const MAX_REJECTION_TIME: Duration = Duration::from_secs(30 * 60);
 
 /// A connection that is opened on demand, kept between calls, and replaced when it ends. Concurrent
 /// calls each get their own.
@@ -39,8 +37,7 @@ struct Idle<C> {
 /// The server rejects new logins, while the old connections stay.
 #[derive(Debug)]
 struct RejectedLogin {
-    /// When the first login was rejected.
-    since: Instant,
+    period: RejectionPeriod,
     /// The latest rejection.
     error: ServerError,
 }
@@ -83,7 +80,9 @@ impl<C> Dedicated<C> {
             let is_reused = open.is_some();
             let mut connection = match open {
                 Some(connection) => connection,
-                None => until(deadline, Stage::Connect, connect()).await??,
+                None => until(deadline, Stage::Connect, connect())
+                    .await?
+                    .map_err(ServerError::of_login)?,
             };
 
             let result = until(deadline, Stage::Query, send(&mut connection)).await?;
@@ -121,21 +120,20 @@ impl<C> Dedicated<C> {
     /// too, so a check whose query has succeeded is only degraded.
     pub fn rejected_login(&self) -> Option<String> {
         let idle = lock(&self.idle);
-        let message = idle.rejected_login.as_ref()?.error.message(self.name);
-        Some(format!("open connections still work, but {message}"))
+        Some(idle.rejected_login.as_ref()?.error.warning(self.name))
     }
 
     /// Once a minute, replaces the idle connections with the one that `connect` opens, because an
     /// old connection outlives a changed password or an expired certificate.
     ///
     /// The old connections stay if the server is at its limit of connections. If the login is
-    /// [rejected](Self::rejected_login) for its credentials, a privilege or TLS, they stay for 30
-    /// more minutes. If the server is slow or unreachable, they stay for two more minutes, and then
-    /// the check has to connect again. Cancel safe.
+    /// [rejected](ServerError::is_rejected_login), they stay for 30 more minutes, and the first
+    /// rejection is logged. If the server is slow or unreachable, they stay for two more minutes,
+    /// and then the check has to connect again. Cancel safe.
     ///
     /// # Errors
     ///
-    /// The server refuses the connection, is not ready, has no such database for the user, or has
+    /// The server refuses the connection, is not ready, has no such database, or has
     /// rejected logins for those 30 minutes. The old connections are then closed.
     async fn renew(
         &self,
@@ -146,7 +144,16 @@ impl<C> Dedicated<C> {
             return Ok(());
         }
         let connected = within(now + RENEWAL_TIMEOUT, Stage::Connect, connect).await;
-        lock(&self.idle).end_renewal(connected.and_then(|result| result))
+        let connected = connected.and_then(|result| result.map_err(ServerError::of_login));
+
+        let earlier_warning = self.rejected_login();
+        lock(&self.idle).end_renewal(connected)?;
+        if earlier_warning.is_none()
+            && let Some(warning) = self.rejected_login()
+        {
+            emit::warn!("{}", Redaction::default().line(&warning));
+        }
+        Ok(())
     }
 }
 
@@ -171,7 +178,6 @@ impl<C> Idle<C> {
                 self.rejected_login = None;
             }
             Err(error) => match error.kind() {
-                kind if kind.is_rejected_login() => return self.record_rejection(error),
                 // The old connections would hide a dropped database, or delay a server's shutdown.
                 ErrorKind::NoDatabase | ErrorKind::Refused | ErrorKind::NotReady => {
                     self.connections.clear();
@@ -179,6 +185,7 @@ impl<C> Idle<C> {
                 }
                 // At their limit, some servers close a new connection without a word.
                 ErrorKind::TooManyConnections | ErrorKind::Ended => {}
+                _ if error.is_rejected_login() => return self.record_rejection(error),
                 _ if failed == MAX_FAILED_RENEWALS => self.connections.clear(),
                 _ => self.failed_renewals = failed,
             },
@@ -189,13 +196,13 @@ impl<C> Idle<C> {
     /// Keeps the old connections, unless logins have been rejected for too long.
     fn record_rejection(&mut self, error: ServerError) -> Result<(), ServerError> {
         let earlier = self.rejected_login.take();
-        let since = earlier.map_or(self.attempted, |earlier| earlier.since);
-        if self.attempted >= since + MAX_REJECTION_TIME {
+        let mut period = earlier.map(|earlier| earlier.period).unwrap_or_default();
+        if !period.tolerates(self.attempted) {
             self.connections.clear();
             return Err(error);
         }
 
-        self.rejected_login = Some(Box::new(RejectedLogin { since, error }));
+        self.rejected_login = Some(Box::new(RejectedLogin { period, error }));
         Ok(())
     }
 }
@@ -203,10 +210,10 @@ impl<C> Idle<C> {
 /// Whether a connection can take another request after this result. It can if the server has only
 /// refused the request.
 fn is_intact<T>(result: &Result<T, ServerError>) -> bool {
-    use ErrorKind::{Cancelled, Code, Locked, Permission};
+    use ErrorKind::{Cancelled, Code, DatabaseDenied, Locked, Permission};
     matches!(
         result.as_ref().map_err(ServerError::kind),
-        Ok(_) | Err(Cancelled | Code(_) | Locked | Permission)
+        Ok(_) | Err(Cancelled | Code(_) | DatabaseDenied | Locked | Permission)
     )
 }
 
@@ -230,6 +237,7 @@ fn until<F: Future>(
 mod tests {
     use std::future::pending;
 
+    use super::super::rejection::MAX_REJECTION_TIME;
     use super::*;
 
     #[tokio::test]
@@ -321,6 +329,7 @@ mod tests {
             (Credentials, Credentials),
             (Permission, Permission),
             (Tls, Tls),
+            (ErrorKind::Code("XX000".into()), ErrorKind::DatabaseDenied),
             // Other failures do not start the time again.
             (Credentials, Tls),
             (Credentials, TooManyConnections),

@@ -11,6 +11,11 @@
 //! | has never served the check | the timeout or the refusal, as observed |
 //! | has served no run and no ping within the progress timeout | [`ErrorKind::PoolStuck`] |
 //! | otherwise | [`ErrorKind::PoolBusy`], which only degrades the check |
+//!
+//! A pool that cannot grow because the server rejects logins counts as full, for at most 30 minutes
+//! in a row. Such a rejection may hide an outage, as behind a pooler. So the pool must also have
+//! served a query since the previous run began, unless it is at its own limit and the server has
+//! named a cause that spares open connections.
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
@@ -22,8 +27,9 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::error::{ErrorKind, ServerError, Stage};
-use super::pool::{Failure, Pool, diagnose};
+use super::pool::{Failure, Pool, RejectedLogin, diagnose};
 use super::progress::Progress;
+use super::rejection::RejectionPeriod;
 use crate::clock;
 use crate::validation::Validation;
 
@@ -34,6 +40,10 @@ const PING_INTERVAL: Duration = Duration::from_secs(1);
 const PINGS_PER_TIMEOUT: u32 = 60;
 /// How many pings may wait at once.
 const MAX_PINGS: usize = 64;
+/// How often a ping looks for an idle connection, if the pool would otherwise log in for it.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// A rejected login counts as an outage once this many runs have begun without a response.
+const MAX_SILENT_RUNS: u32 = 2;
 
 /// Runs the queries of a check, and reports a full pool as busy only while the pool makes progress.
 ///
@@ -50,6 +60,9 @@ struct State {
     progress: Progress,
     /// Set from a run that finds the pool full until a query gets a prompt response.
     full: Option<FullPool>,
+    /// How many runs have begun since the last response.
+    silent_runs: u32,
+    rejection: RejectionPeriod,
 }
 
 /// What the runs have found since the pool became full.
@@ -60,23 +73,34 @@ struct FullPool {
     /// How long the run could wait for a response. A ping gets the same time once it has a
     /// connection.
     query_timeout: Duration,
+    /// Whether the pool logs in instead of queueing a ping. Each such login would fail, and count
+    /// towards the lockout of the account.
+    has_room: bool,
 }
 
 impl State {
-    /// The time that a ping has for its query, if pings are due. They also end if the check is no
-    /// longer run.
-    fn due_ping(&self, now: Instant) -> Option<Duration> {
-        let full = self.full?;
-        let age = now.saturating_duration_since(full.failed_at);
-        (age < self.progress.timeout).then_some(full.query_timeout)
+    /// Returns the full pool if pings are due. They also end if the check is no longer run.
+    fn due_ping(&self, now: Instant) -> Option<FullPool> {
+        self.full
+            .filter(|full| now.saturating_duration_since(full.failed_at) < self.progress.timeout)
     }
 
     fn ping_interval(&self) -> Duration {
         PING_INTERVAL.min(self.progress.timeout / PINGS_PER_TIMEOUT)
     }
 
-    fn record_ping(&mut self, latency: Duration) {
+    fn record_run(&mut self, now: Instant) {
+        self.progress.record_query(now);
+        self.silent_runs = self.silent_runs.saturating_add(1);
+    }
+
+    fn record_response(&mut self) {
         self.progress.record_response();
+        self.silent_runs = 0;
+    }
+
+    fn record_ping(&mut self, latency: Duration) {
+        self.record_response();
         if latency < self.ping_interval() {
             self.full = None;
         }
@@ -102,6 +126,41 @@ impl State {
                 Failure::PoolFull(error)
             }
             failure => failure,
+        }
+    }
+
+    /// Records that a run with this `query_timeout` has failed, and returns its error.
+    fn record_failure(
+        &mut self,
+        failure: Failure,
+        query_timeout: Duration,
+        now: Instant,
+    ) -> ServerError {
+        let full = FullPool {
+            failed_at: now,
+            query_timeout,
+            has_room: matches!(failure, Failure::Rejected(_, RejectedLogin::OfPool)),
+        };
+        match self.reclassify(failure) {
+            Failure::Other(error) => {
+                self.record_outage(now);
+                error
+            }
+            Failure::PoolFull(error) => {
+                self.full = Some(full);
+                self.rejection = RejectionPeriod::default();
+                self.judge(error, now)
+            }
+            Failure::Rejected(error, _) => {
+                self.full = Some(full);
+                let needs_response = full.has_room || matches!(error.kind(), ErrorKind::Code(_));
+                let is_silent = needs_response && self.silent_runs >= MAX_SILENT_RUNS;
+                if self.rejection.tolerates(now) && !is_silent {
+                    self.judge(error, now)
+                } else {
+                    error
+                }
+            }
         }
     }
 
@@ -157,43 +216,36 @@ impl PoolMonitor {
             return queries.await;
         };
         let start = clock::instant();
-        self.state
-            .send_modify(|state| state.progress.record_query(start));
-        let result = diagnose(pool.as_ref(), deadline, queries).await;
-        match result.map_err(|failure| self.state.borrow().reclassify(failure)) {
+        self.state.send_modify(|state| state.record_run(start));
+        let failure = match diagnose(pool.as_ref(), deadline, queries).await {
             Ok(response) => {
                 self.record_response();
-                Ok(response)
+                return Ok(response);
             }
-            Err(Failure::Other(error)) => {
-                let now = clock::instant();
-                self.state.send_modify(|state| state.record_outage(now));
-                Err(error)
-            }
-            Err(Failure::PoolFull(error)) => {
-                let now = clock::instant();
-                let full = FullPool {
-                    failed_at: now,
-                    query_timeout: deadline.saturating_duration_since(start),
-                };
-                self.start_pings(pool, full);
-                Err(self.state.borrow().judge(error, now))
-            }
-        }
+            Err(failure) => failure,
+        };
+
+        let query_timeout = deadline.saturating_duration_since(start);
+        let mut error = ServerError::new(ErrorKind::Other);
+        self.state.send_modify(|state| {
+            error = state.record_failure(failure, query_timeout, clock::instant());
+        });
+        self.start_pings(pool);
+        Err(error)
     }
 
     /// Records that the pool has served a query of the check in time.
     pub fn record_response(&self) {
         self.state.send_modify(|state| {
-            state.progress.record_response();
+            state.record_response();
             state.full = None;
+            state.rejection = RejectionPeriod::default();
         });
     }
 
-    fn start_pings(&self, pool: &Arc<dyn Pool>, full: FullPool) {
-        self.state.send_modify(|state| state.full = Some(full));
+    fn start_pings(&self, pool: &Arc<dyn Pool>) {
         let mut task = lock(&self.task);
-        if task.is_empty() {
+        if task.is_empty() && self.state.borrow().full.is_some() {
             task.spawn(send_pings(Arc::clone(pool), self.state.clone()));
         }
     }
@@ -214,14 +266,19 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
     let mut pings = JoinSet::new();
     loop {
         let state = *receiver.borrow_and_update();
-        let Some(query_timeout) = state.due_ping(clock::instant()) else {
+        let Some(full) = state.due_ping(clock::instant()) else {
             // The channel stays open, because this task has a sender.
             let _ = receiver.changed().await;
             continue;
         };
+        if full.has_room && !pool.has_idle_connection() {
+            sleep(IDLE_POLL_INTERVAL).await;
+            continue;
+        }
+
         while pings.try_join_next().is_some() {}
         if pings.len() < MAX_PINGS {
-            pings.spawn(ping(Arc::clone(&pool), sender.clone(), query_timeout));
+            pings.spawn(ping(Arc::clone(&pool), sender.clone(), full.query_timeout));
         }
         // Without jitter, the pings could always miss the moments at which a periodic load frees
         // its connections.
@@ -265,6 +322,10 @@ mod tests {
     impl Pool for Queue {
         fn has_connections(&self) -> bool {
             true
+        }
+
+        fn has_idle_connection(&self) -> bool {
+            lock(&self.delay).is_zero()
         }
 
         async fn ping(&self, _: Duration) -> Result<(), ServerError> {
@@ -352,6 +413,45 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_pool_that_cannot_grow_is_busy_for_30_minutes_while_it_responds() {
+        const REJECTED: ErrorKind = ErrorKind::Credentials;
+        for (queue, busy_runs, pings) in [(Duration::ZERO, 360, 360), (Duration::MAX, 1, 0)] {
+            let (monitor, pool) = monitor(queue);
+            for _ in 0..2 {
+                succeed(&monitor).await;
+                for _ in 0..busy_runs {
+                    assert_eq!(fail(&monitor, REJECTED).await, ErrorKind::PoolBusy);
+                }
+                assert_eq!(fail(&monitor, REJECTED).await, REJECTED);
+                assert_eq!(pool.pings.swap(0, Relaxed), pings);
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_known_rejection_beside_a_full_pool_needs_no_prompt_response() {
+        use RejectedLogin::{OfPool, Outside};
+        let unknown = ErrorKind::Code("XX000".into());
+        for (kind, login, is_busy) in [
+            (ErrorKind::Credentials, Outside, [true, true]),
+            (ErrorKind::Credentials, OfPool, [true, false]),
+            (unknown.clone(), Outside, [true, false]),
+            (unknown, OfPool, [true, false]),
+        ] {
+            let now = clock::instant();
+            let mut state = State::default();
+            state.record_response();
+
+            let found = is_busy.map(|_| {
+                state.record_run(now);
+                let failure = Failure::Rejected(ServerError::new(kind.clone()), login);
+                *state.record_failure(failure, RUN, now).kind() == ErrorKind::PoolBusy
+            });
+            assert_eq!(found, is_busy, "{kind:?} {login:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn pings_are_sent_only_while_the_pool_is_full() {
         let (monitor, queue) = monitor(Duration::MAX);
         let pings_in_an_hour = async || {
@@ -397,6 +497,10 @@ mod tests {
     impl Pool for BrokenLog {
         fn has_connections(&self) -> bool {
             true
+        }
+
+        fn has_idle_connection(&self) -> bool {
+            false
         }
 
         async fn ping(&self, _: Duration) -> Result<(), ServerError> {

@@ -105,7 +105,12 @@ impl HeartbeatTable {
 async fn microseconds(source: &ConnectionSource, sql: &str) -> Result<Option<u64>, SourceError> {
     let answer = match explain(source, |deadline| source.select(sql, deadline)).await {
         Ok(answer) => answer,
-        Err(error) if matches!(error.kind(), &NO_TABLE | ErrorKind::NoDatabase) => {
+        Err(error)
+            if matches!(
+                error.kind(),
+                &NO_TABLE | ErrorKind::NoDatabase | ErrorKind::DatabaseDenied
+            ) =>
+        {
             return Ok(None);
         }
         Err(error) => return Err(source_error(error)),

@@ -1,20 +1,29 @@
 //! Early warnings leave a node ready: rejected logins, and a server that is full.
 
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
+use std::{io, thread};
 
+use health_core::{CheckExt, CheckState, CheckStatus};
 use health_mysql::lag::MysqlReplica;
 use health_mysql::{ConnectionSource, MysqlCheck};
+use health_testkit::assertions::assert_failed_with;
 use health_testkit::authority::Authority;
+use health_testkit::harness::Monitored;
 use health_testkit::lag::as_check;
 use health_testkit::mysql::{self, address, mariadb_or_mysql};
 use health_testkit::proxy::Proxy;
+use health_testkit::raw;
 use health_testkit::warnings::{
-    a_full_server_only_degrades, rejected_logins_only_degrade, works_while_logins_are_rejected,
+    a_full_server_only_degrades, pools_degrade_only_while_they_respond,
+    rejected_logins_only_degrade, take_all, works_while_logins_are_rejected,
 };
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts};
 
-use crate::check::connect;
+use crate::check::{connect, pool, sqlx};
 use crate::lag::run;
 
 /// Runs `sql` as the superuser.
@@ -41,6 +50,102 @@ async fn a_changed_password_only_degrades() {
 
     rejected_logins_only_degrade(
         || connect(port).into(),
+        execute(port, "ALTER USER app IDENTIFIED BY 'rotated'"),
+        end_connections(port),
+        "Access denied",
+    )
+    .await;
+
+    mysql::end(server);
+}
+
+#[tokio::test]
+async fn a_revoked_grant_only_degrades_and_a_dropped_database_does_not() {
+    let server = mysql::start().await;
+    let port = server.port;
+
+    rejected_logins_only_degrade(
+        || connect(port).into(),
+        execute(port, "REVOKE ALL ON service.* FROM app, app@localhost"),
+        end_connections(port),
+        "Access denied",
+    )
+    .await;
+
+    execute(port, "GRANT ALL ON service.* TO app, app@localhost").await;
+    let check = connect(port).interval(Duration::from_hours(1));
+    let check = Monitored::start(check.thresholds(1, 1));
+    check.run_until("a response", CheckState::is_healthy).await;
+
+    execute(port, "DROP DATABASE service").await;
+    let state = check.run_after_a_minute().await;
+    assert_failed_with(&state, "Unknown database");
+    assert_eq!(state.status(), CheckStatus::Unhealthy);
+
+    check.stop().await;
+    mysql::end(server);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pool_that_can_grow_survives_a_revoked_grant() {
+    let server = mysql::start().await;
+    let port = server.port;
+    execute(port, "SET GLOBAL max_connections = 50").await;
+    let native = pool(&address("app", port), 10);
+    let sqlx = sqlx(&address("app", port), 10);
+
+    let checks = [
+        MysqlCheck::new(native.clone()).into(),
+        MysqlCheck::new(sqlx.clone()).into(),
+    ];
+    let revoke = execute(port, "REVOKE ALL ON service.* FROM app");
+    let size = || native.metrics().connection_count.load(Ordering::Relaxed);
+    let take = async || {
+        (
+            take_all(async || native.get_conn().await, size).await,
+            take_all(async || sqlx.acquire().await, || sqlx.size() as usize).await,
+        )
+    };
+    pools_degrade_only_while_they_respond(checks, revoke, take, "Access denied").await;
+
+    mysql::end(server);
+}
+
+/// Starts a proxy through which the server has the name of a replication group, as MariaDB cannot.
+fn pretend_group(port: u16) -> u16 {
+    raw::serve(move |mut client| {
+        let mut server = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        let mut responses = server.try_clone().unwrap();
+        let mut receiver = client.try_clone().unwrap();
+        thread::spawn(move || {
+            let _ = io::copy(&mut responses, &mut receiver);
+            let _ = receiver.shutdown(Shutdown::Both);
+        });
+
+        let mut buffer = [0; 4_096];
+        while let Ok(length @ 1..) = client.read(&mut buffer) {
+            let (packet, _) = buffer.split_at_mut(length);
+            // A query follows the header of its packet and the command.
+            if let Some(mut sql) = packet.get_mut(5..)
+                && sql.starts_with(b"SHOW GLOBAL VARIABLES")
+            {
+                let name = b"SELECT 'group_replication_group_name', 'shop'";
+                sql.fill(b' ');
+                sql.write_all(name).unwrap();
+            }
+            let _ = server.write_all(packet);
+        }
+    })
+}
+
+#[tokio::test]
+async fn a_group_whose_members_are_hidden_survives_a_changed_password() {
+    let server = mysql::start().await;
+    let port = server.port;
+    let url = address("app", pretend_group(port)) + "?ssl-mode=DISABLED&prefer_socket=false";
+
+    rejected_logins_only_degrade(
+        || MysqlCheck::connect(&url).unwrap().into(),
         execute(port, "ALTER USER app IDENTIFIED BY 'rotated'"),
         end_connections(port),
         "Access denied",

@@ -44,6 +44,10 @@ impl server::Pool for SharedPool {
         self.0.status().size > 0
     }
 
+    fn has_idle_connection(&self) -> bool {
+        self.0.status().available > 0
+    }
+
     async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
         let connection = self.0.get().await.map_err(pool_error)?;
         let query = query_on(connection, PING, Target::Any, server::now() + timeout);
@@ -84,7 +88,7 @@ async fn send(client: &Client, sql: &str) -> Response {
 
 fn pool_error(error: PoolError) -> ServerError {
     let kind = match error {
-        PoolError::Backend(error) => return server_error(error),
+        PoolError::Backend(error) => return server_error(error).of_login(),
         PoolError::Closed => ErrorKind::PoolClosed,
         PoolError::Timeout(TimeoutType::Wait) => ErrorKind::TimedOut(Stage::Pool),
         PoolError::Timeout(_) => ErrorKind::TimedOut(Stage::Connect),

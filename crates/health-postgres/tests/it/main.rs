@@ -20,6 +20,7 @@ mod input;
 mod lag;
 mod locks;
 mod logins;
+mod pooler;
 mod situations;
 mod slots;
 mod store;

@@ -11,7 +11,8 @@ use health_testkit::outage::full_pools_survive_rejected_logins;
 use health_testkit::postgres::{self, address};
 use health_testkit::server::Server;
 use health_testkit::warnings::{
-    a_full_server_only_degrades, rejected_logins_only_degrade, works_while_logins_are_rejected,
+    a_full_server_only_degrades, pools_degrade_only_while_they_respond,
+    rejected_logins_only_degrade, take_all, works_while_logins_are_rejected,
 };
 use tokio_postgres::Client;
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -121,6 +122,46 @@ async fn a_full_pool_survives_a_revoked_privilege() {
     };
     let revoke = run(&admin, REVOKE_PRIVILEGE);
     full_pools_survive_rejected_logins(checks, fill, revoke, NO_PRIVILEGE).await;
+
+    postgres::end(server);
+}
+
+/// Runs [`pools_degrade_only_while_they_respond`] with each kind of pool.
+pub(super) async fn pools_survive(
+    port: u16,
+    size: u8,
+    reject_logins: impl Future<Output = ()>,
+    refusal: &str,
+) {
+    let address = address("app", port);
+    let deadpool = deadpool(&address, size.into());
+    let new = sqlx(&address, size.into());
+    let old = sqlx08(&address, size.into());
+
+    let checks = [
+        PostgresCheck::new(deadpool.clone()).into(),
+        PostgresCheck::new(new.clone()).into(),
+        PostgresCheck::new(old.clone()).into(),
+    ];
+    let take = async || {
+        (
+            take_all(async || deadpool.get().await, || deadpool.status().size).await,
+            take_all(async || new.acquire().await, || new.size() as usize).await,
+            take_all(async || old.acquire().await, || old.size() as usize).await,
+        )
+    };
+    pools_degrade_only_while_they_respond(checks, reject_logins, take, refusal).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pool_that_can_grow_survives_a_changed_password_and_a_revoked_privilege() {
+    let server = postgres::start().await;
+    let admin = postgres::admin(server.port).await;
+
+    pools_survive(server.port, 5, run(&admin, REVOKE_PRIVILEGE), NO_PRIVILEGE).await;
+
+    run(&admin, "GRANT CONNECT ON DATABASE service TO app").await;
+    pools_survive(server.port, 5, run(&admin, CHANGE_PASSWORD), WRONG_PASSWORD).await;
 
     postgres::end(server);
 }

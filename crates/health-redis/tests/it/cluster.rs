@@ -106,6 +106,31 @@ async fn the_checks_pass_on_a_sound_cluster_and_fail_with_a_dead_shard() {
     monitored.stop().await;
 }
 
+/// A key in another shard needs a new login.
+#[tokio::test]
+async fn a_changed_password_only_degrades_while_a_connection_is_open() {
+    let nodes = start(Vec::new).await;
+    let run_on_all = async |command: &str| {
+        for node in &nodes {
+            run(node, command).await;
+        }
+    };
+    run_on_all("ACL SETUSER app on >first ~* +@all").await;
+    let url = format!("redis://app:first@127.0.0.1:{}", nodes[0].port);
+    let check = KeyValueCheck::new(RedisKeyValue::connect(&url).unwrap());
+    let check = Monitored::start(check.limits(NO_LIMIT, NO_LIMIT).thresholds(1, 1));
+    check.run_until("a value", CheckState::is_healthy).await;
+
+    run_on_all("ACL SETUSER app resetpass >second").await;
+    let is_rejected = |state: &CheckState| state.message().contains("rejected the login");
+    let state = check.run_until("another shard", is_rejected).await;
+    assert_eq!(state.status(), Degraded, "{state:?}");
+
+    let _: u64 = execute(&mut connection(&nodes[0]).await, "CLIENT KILL USER app").await;
+    assert_eq!(check.run_now().await.status(), Unhealthy);
+    check.stop().await;
+}
+
 #[tokio::test]
 async fn a_key_is_followed_into_a_migrating_slot() {
     let nodes = start(Vec::new).await;

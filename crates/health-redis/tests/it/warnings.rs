@@ -6,17 +6,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use health_checks::distributed::{KeyValueCheck, PubSubCheck};
-use health_core::Registration;
+use health_core::{CheckExt, CheckState, CheckStatus, Registration};
 use health_redis::lag::RedisPrimary;
 use health_redis::{
     ClientCertificate, ConnectionSource, RedisCheck, RedisKeyValue, RedisPubSub, Tls,
 };
+use health_testkit::assertions::assert_unhealthy;
 use health_testkit::authority::Authority;
+use health_testkit::harness::Monitored;
 use health_testkit::lag::as_check;
 use health_testkit::server::{PASSWORD, Server, free_port};
 use health_testkit::tls::Files;
 use health_testkit::warnings::{
-    a_full_server_only_degrades, rejected_logins_only_degrade, works_while_logins_are_rejected,
+    a_full_server_only_degrades, pools_degrade_only_while_they_respond,
+    rejected_logins_only_degrade, take_all, works_while_logins_are_rejected,
 };
 use tokio_rustls::rustls::pki_types::UnixTime;
 use tokio_rustls::rustls::time_provider::TimeProvider;
@@ -33,7 +36,11 @@ async fn send(server: &Server, command: &str) {
 
 /// Creates or resets the `app` user, and returns its URL.
 async fn create_user(server: &Server) -> String {
-    send(server, &format!("ACL SETUSER app on >{PASSWORD} ~* +@all")).await;
+    send(
+        server,
+        &format!("ACL SETUSER app on >{PASSWORD} ~* &* +@all"),
+    )
+    .await;
     format!("redis://app:{PASSWORD}@127.0.0.1:{}", server.port)
 }
 
@@ -50,6 +57,48 @@ async fn a_changed_password_only_degrades() {
         )
         .await;
     }
+}
+
+/// Each subscription needs a new login.
+#[tokio::test]
+async fn a_changed_password_only_degrades_a_broker_and_a_forbidden_channel_does_not() {
+    let server = start(&[]);
+    let url = create_user(&server).await;
+    let check = || {
+        let check = PubSubCheck::new(RedisPubSub::connect(&url).unwrap());
+        Registration::from(check.limits(Duration::MAX, Duration::MAX))
+    };
+
+    let change = send(&server, CHANGE_PASSWORD);
+    let end = send(&server, END_CONNECTIONS);
+    rejected_logins_only_degrade(check, change, end, "rejected the login").await;
+
+    create_user(&server).await;
+    let check = Monitored::start(check().thresholds(1, 1));
+    check.run_until("a message", CheckState::is_healthy).await;
+
+    let mut admin = connection(&server).await;
+    let () = execute(&mut admin, "CONFIG SET maxclients 1").await;
+    let state = check.run_now().await;
+    assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
+
+    let () = execute(&mut admin, "CONFIG SET maxclients 10").await;
+    let () = execute(&mut admin, "ACL SETUSER app resetchannels").await;
+    assert_unhealthy(&*check.run_now().await, "NOPERM");
+    check.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pool_that_can_grow_survives_a_changed_password() {
+    let server = start(&[]);
+    let manager = deadpool_redis::Manager::new(create_user(&server).await).unwrap();
+    let pool = deadpool_redis::Pool::builder(manager).max_size(5);
+    let pool = pool.build().unwrap();
+
+    let checks = [RedisCheck::new(pool.clone()).into()];
+    let change = send(&server, CHANGE_PASSWORD);
+    let take = async || take_all(async || pool.get().await, || pool.status().size).await;
+    pools_degrade_only_while_they_respond(checks, change, take, "authentication failed").await;
 }
 
 /// Starts a server that also has a port for TLS. Returns the URL of that port too.

@@ -1,0 +1,48 @@
+//! Judges the calls of an adapter, which needs a new login for each subscription or shard.
+
+use std::sync::Mutex;
+
+use health_checks::distributed::Warning;
+use health_checks::server::{self, ErrorKind, RejectionPeriod, ServerError};
+use health_core::BoxError;
+use health_core::integration::lock;
+
+use crate::NAME;
+use crate::connection::ConnectionSource;
+use crate::error::adapter_error;
+
+/// Turns a rejected login into a warning while an open connection responds.
+#[derive(Debug, Default)]
+pub(crate) struct RejectedLogins(Mutex<RejectionPeriod>);
+
+impl RejectedLogins {
+    /// Converts the `result` of a call beside the open connections of `source`.
+    pub(crate) async fn judge<T>(
+        &self,
+        source: &ConnectionSource,
+        result: Result<T, ServerError>,
+    ) -> Result<T, BoxError> {
+        let error = match result {
+            Ok(response) => {
+                *lock(&self.0) = RejectionPeriod::default();
+                return Ok(response);
+            }
+            Err(error) => error,
+        };
+
+        let is_tolerated = error.is_rejected_login() && lock(&self.0).tolerates(server::now());
+        if is_tolerated && source.has_idle_connection() && responds(source).await {
+            return Err(Box::new(Warning(error.warning(NAME))));
+        }
+        Err(adapter_error(error))
+    }
+}
+
+/// The user of an adapter may lack the permission to ping. That is a response too.
+async fn responds(source: &ConnectionSource) -> bool {
+    let response = source.ping().await;
+    matches!(
+        response.as_ref().map_err(ServerError::kind),
+        Ok(_) | Err(ErrorKind::Permission)
+    )
+}
