@@ -1,6 +1,7 @@
 //! What the errors of the client mean.
 
 use std::error::Error as _;
+use std::fmt::Display;
 use std::io;
 
 use async_nats::{ConnectError, ConnectErrorKind, PublishError, SubscribeError};
@@ -23,8 +24,12 @@ pub(crate) enum ClientError {
 pub(crate) fn server_error(error: ClientError) -> ServerError {
     match error {
         ClientError::Lost => ServerError::new(ErrorKind::Ended),
-        other => ServerError::new(ErrorKind::Other).quoting(other),
+        other => client_error(other),
     }
+}
+
+pub(crate) fn client_error(error: impl Display) -> ServerError {
+    ServerError::new(ErrorKind::Other).quoting(error)
 }
 
 pub(crate) fn connect_error(error: &ConnectError) -> ServerError {
@@ -43,6 +48,7 @@ pub(crate) fn connect_error(error: &ConnectError) -> ServerError {
         ConnectErrorKind::Dns => ErrorKind::Unreachable,
         ConnectErrorKind::Tls => ErrorKind::Tls,
         _ if is_at_limit => ErrorKind::TooManyConnections,
+        _ if cause.is::<async_nats::ServerError>() => ErrorKind::Code("an error".to_owned()),
         _ => io.map_or(ErrorKind::Other, ErrorKind::from_io),
     };
     ServerError::new(kind).quoting(cause)
