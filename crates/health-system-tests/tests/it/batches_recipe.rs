@@ -53,6 +53,7 @@ mod closing {
     include!(concat!(env!("OUT_DIR"), "/next_batch.rs"));
 }
 
+const RECIPE: &str = include_str!("../../../../docs/recipes/batches.md");
 const WORKER_TIMEOUT: Duration = Duration::from_mins(1);
 
 type StartWriter = fn(&Health, &Shutdown, PgPool) -> Result<Router, BoxError>;
@@ -71,7 +72,7 @@ impl Service {
         configure: fn(ShutdownBuilder) -> ShutdownBuilder,
     ) -> Self {
         let database = postgres::start().await;
-        let lines = include_str!("../../../../docs/recipes/batches.md").lines();
+        let lines = RECIPE.lines();
         let tables: String = lines.filter(|line| line.starts_with("CREATE")).collect();
         let admin = postgres::admin(database.port).await;
         admin.batch_execute(&tables).await.unwrap();
@@ -213,6 +214,27 @@ async fn rejected_events_are_kept_and_degrade_the_node_unless_they_are_a_small_s
         assert_eq!(service.status_after(20).await, NodeStatus::Degraded);
         assert_eq!(service.rejected().await, events);
     }
+    postgres::end(service.database);
+}
+
+#[tokio::test]
+async fn the_query_returns_rejected_events_as_they_were_submitted() {
+    let service = Service::start(recipe::start_writer, |builder| builder).await;
+    let events = [r#"{"a":"a\nb"}"#, r#"{"a":"Zoë \""}"#, r#"{"id":"\u0000"}"#];
+    for event in events {
+        service.submit(event).await;
+    }
+    service.submit("a\0").await;
+    service.status_after(4).await;
+
+    let mut blocks = RECIPE.split("```");
+    let query = blocks.find(|block| block.starts_with("sql\nSELECT"));
+    let query = query.unwrap().trim_start_matches("sql");
+    let admin = postgres::admin(service.database.port).await;
+    let rows = admin.query(query, &[]).await.unwrap();
+    let read: Vec<&str> = rows.iter().map(|row| row.get("event")).collect();
+    assert_eq!(read[..3], events);
+    assert_eq!(read[3..], ["6100"]);
     postgres::end(service.database);
 }
 
