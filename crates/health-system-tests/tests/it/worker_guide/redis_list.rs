@@ -111,6 +111,31 @@ async fn a_long_outage_and_a_deployment_keep_the_jobs_in_order_and_an_invalid_on
 }
 
 #[tokio::test]
+async fn a_full_redis_is_emptied_in_order_across_a_deployment() {
+    let (server, mut producer) = start_redis();
+    for job in ["first", "second", "last"] {
+        push(&mut producer, job);
+    }
+    let mut limit = redis::cmd("CONFIG");
+    limit.arg(&["SET", "maxmemory", "1"]);
+    limit.exec(&mut producer).unwrap();
+    let refusal = producer.rpush::<_, _, ()>("jobs", "more").unwrap_err();
+    assert_eq!(refusal.code(), Some("OOM"));
+    IS_DOWN.set(true);
+
+    let old = start_replica(server.port, "old");
+    until_async("a fetched job", || REFUSALS.get() > 0).await;
+    stop(old).await;
+    let left: Vec<String> = producer.lrange("jobs", 0, -1).unwrap();
+    assert_eq!(left, ["first", "second", "last"]);
+
+    IS_DOWN.set(false);
+    let new = start_replica(server.port, "new");
+    assert_stored(&["first", "second", "last"]).await;
+    stop(new).await;
+}
+
+#[tokio::test]
 async fn a_lost_response_loses_no_job_and_a_silent_server_does_not_fail_the_stop() {
     let (server, mut producer) = start_redis();
     let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
