@@ -46,12 +46,19 @@ pub(crate) const BUILD: &[&Need] = &[
 ];
 
 /// For the recipes: the Kafka client builds librdkafka, and the MongoDB and S3 clients link
-/// OpenSSL.
+/// OpenSSL. Two recipes run against their brokers.
 pub(crate) const RECIPES: &[&Need] = &[
     &CPP,
     &need("make", "make --version"),
     &PKG_CONFIG,
     &OPENSSL_HEADERS,
+    &need("curl", "curl --version"),
+    &need("mosquitto", "command -v mosquitto"),
+    &need("mosquitto-clients", "command -v mosquitto_pub"),
+    &need(
+        "rabbitmq-server",
+        "ls /usr/lib/rabbitmq/bin/rabbitmq-server",
+    ),
 ];
 
 /// For a crate that links OpenSSL.

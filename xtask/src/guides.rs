@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use xshell::{Shell, TempDir, cmd};
 
 use crate::workspace;
@@ -38,19 +38,44 @@ impl Projects {
 
     /// Builds the programs of `documents` together.
     pub(crate) fn build(&self, sh: &Shell, documents: &[&str]) -> Result<Vec<Binary>> {
+        let projects = create_workspace(sh, self.0.path(), documents)?;
+        let target = self.compile(sh)?;
+        let binaries = projects.into_iter().map(|(name, code)| Binary {
+            path: target.join("debug").join(name),
+            code,
+        });
+        Ok(binaries.collect())
+    }
+
+    /// Builds `binary` again, after replacing each text that its document shows with the tested
+    /// one.
+    pub(crate) fn rebuild(
+        &self,
+        sh: &Shell,
+        binary: &Binary,
+        changes: &[(&str, &str)],
+    ) -> Result<()> {
+        let mut code = binary.code.clone();
+        for (shown, tested) in changes {
+            ensure!(code.contains(shown), "no `{shown}` in this code:\n{code}");
+            code = code.replace(shown, tested);
+        }
+
+        let name = binary.path.file_name().context("no project name")?;
+        sh.write_file(self.0.path().join(name).join("src/main.rs"), code)?;
+        self.compile(sh).map(drop)
+    }
+
+    /// Builds all projects, and returns the target folder.
+    fn compile(&self, sh: &Shell) -> Result<PathBuf> {
         let folder = self.0.path();
-        let projects = create_workspace(sh, folder, documents)?;
         // Reuses the dependencies that the workspace has built with the same features.
         let target = workspace::target(sh)?;
         cmd!(sh, "cargo build --manifest-path {folder}/Cargo.toml")
             .env("CARGO_TARGET_DIR", &target)
             .env("CARGO_PROFILE_DEV_DEBUG", "0")
             .run()?;
-        let binaries = projects.into_iter().map(|(name, code)| Binary {
-            path: target.join("debug").join(name),
-            code,
-        });
-        Ok(binaries.collect())
+        Ok(target)
     }
 }
 

@@ -3,6 +3,7 @@
 //!
 //! Toolchains and build results are kept in the `release-check` folder within the target folder.
 
+mod recipes;
 mod requirements;
 mod rocket;
 mod toolchain;
@@ -14,7 +15,6 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 use xshell::{Shell, cmd};
 
-use crate::guides::Projects;
 use crate::workspace::{self, Package};
 use crate::{clock, debian, tools};
 use toolchain::Toolchain;
@@ -23,16 +23,6 @@ use toolchain::Toolchain;
 const TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-msvc"];
 /// A version of Rust that builds the tests, and for which conda-forge has these targets.
 const RUST_FOR_TARGETS: &str = "1.96";
-/// The recipes that CI does not build, because they need dependencies that the workspace lacks.
-const RECIPES: [&str; 7] = [
-    "docs/recipes/kafka-consumer.md",
-    "docs/recipes/kafka.md",
-    "docs/recipes/kube.md",
-    "docs/recipes/mongodb.md",
-    "docs/recipes/mqtt.md",
-    "docs/recipes/rabbitmq.md",
-    "docs/recipes/s3.md",
-];
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -54,7 +44,7 @@ enum Step {
     Targets,
     /// The guide's program for Rocket loses no request when it gets SIGTERM under load
     Rocket,
-    /// The recipes that CI does not build compile as new projects
+    /// The recipes that CI does not build compile, and two of them work with real brokers
     Recipes,
 }
 
@@ -80,7 +70,7 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
             Step::Features => check_features(sh),
             Step::Targets => check_targets(sh, home, &crates),
             Step::Rocket => rocket::run(sh),
-            Step::Recipes => build_recipes(sh),
+            Step::Recipes => recipes::run(sh),
         }?;
         println!("-- {name}: ok after {}", clock::display(start.elapsed()));
     }
@@ -147,11 +137,6 @@ fn check_targets(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
         .args(package_flags(crates))
         .run()?;
     Ok(())
-}
-
-fn build_recipes(sh: &Shell) -> Result<()> {
-    debian::ensure(sh, debian::RECIPES)?;
-    Projects::new(sh)?.build(sh, &RECIPES).map(drop)
 }
 
 fn package_flags(crates: &[Package]) -> impl Iterator<Item = &str> {
