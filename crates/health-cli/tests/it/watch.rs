@@ -154,7 +154,7 @@ fn the_status_is_the_worse_of_code_and_body() {
         ("200 OK", r#"{"version":1}"#, "ok: 200"),
         ("200 OK", &padded(3 << 20), "down"),
         ("200 OK", &padded(4 << 20), "unknown: 200"),
-        ("200 OK", r#"{"status":"down","chec"#, "unknown: 200"),
+        ("200 OK", r#"{"status":"down","check"#, "unknown: 200"),
         ("200 OK", &nested_report(8, 1000), "unknown: 200"),
     ];
     let urls = cases.map(|(status, body, _)| serve(status, body));

@@ -104,8 +104,8 @@ impl Crashes {
         let absent = crashed.difference(&running).count();
         // A name that has returned belongs to a replica, not to a surge.
         let restarted = crashed.iter().filter(|&&name| {
-            let crashes = self.crashed.iter().filter(|id| id.name == *name);
-            running.contains(name) || crashes.count() > 1
+            let losses = self.crashed.iter().filter(|id| id.name == *name);
+            running.contains(name) || losses.count() > 1
         });
         let restarted = restarted.count();
         let running = running.len();
