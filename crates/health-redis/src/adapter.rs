@@ -31,15 +31,19 @@ impl RejectedLogins {
         };
 
         let is_tolerated = error.is_rejected_login() && lock(&self.0).tolerates(server::now());
-        if is_tolerated && source.has_idle_connection() && responds(source).await {
+        if is_tolerated && is_responsive(source).await {
             return Err(Box::new(Warning(error.warning(NAME))));
         }
         Err(adapter_error(error))
     }
 }
 
-/// The user of an adapter may lack the permission to ping. That is a response too.
-async fn responds(source: &ConnectionSource) -> bool {
+/// Whether an open connection of `source` responds. The user of an adapter may lack the permission
+/// to ping, and that is a response too.
+pub(crate) async fn is_responsive(source: &ConnectionSource) -> bool {
+    if !source.has_idle_connection() {
+        return false;
+    }
     let response = source.ping().await;
     matches!(
         response.as_ref().map_err(ServerError::kind),

@@ -13,7 +13,7 @@ use health_core::BoxError;
 use redis::Client;
 use redis::aio::PubSubStream;
 
-use crate::adapter::RejectedLogins;
+use crate::adapter::{RejectedLogins, is_responsive};
 use crate::connection::ConnectionSource;
 use crate::connector::Connector;
 use crate::error::{adapter_error, extra_login_error, server_error};
@@ -88,7 +88,8 @@ impl fmt::Debug for RedisPubSub {
 impl PubSub for RedisPubSub {
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
         let mut subscription = self.open_subscription(topic).await;
-        if self.publisher.has_idle_connection() {
+        // Behind a proxy, a dead server closes a new connection just as a full one does.
+        if subscription.is_err() && is_responsive(&self.publisher).await {
             subscription = subscription.map_err(extra_login_error);
         }
         let subscription = self.logins.judge(&self.publisher, subscription).await?;

@@ -1,6 +1,7 @@
 //! Early warnings leave a node ready: rejected logins, and a server that is full.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -15,6 +16,8 @@ use health_testkit::assertions::assert_unhealthy;
 use health_testkit::authority::Authority;
 use health_testkit::harness::Monitored;
 use health_testkit::lag::as_check;
+use health_testkit::proxy::Proxy;
+use health_testkit::raw;
 use health_testkit::server::{PASSWORD, Server, free_port};
 use health_testkit::tls::Files;
 use health_testkit::warnings::{
@@ -202,4 +205,29 @@ async fn a_full_server_only_degrades_without_limits() {
     let watching = connect(&server).watch_memory();
     let limited = connect(&server).limits(0.8, 0.95);
     a_full_server_only_degrades(watching, limited, fill, "% used").await;
+}
+
+#[tokio::test]
+async fn a_proxy_that_rejects_new_clients_only_degrades_the_check() {
+    let server = crate::start(&[]);
+    let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
+    let check = RedisCheck::connect(&format!("redis://127.0.0.1:{port}")).unwrap();
+    let check = Monitored::start(check.interval(Duration::from_hours(1)).thresholds(1, 1));
+    check.run_until("a response", CheckState::is_healthy).await;
+
+    proxy.move_to(raw::serve(|mut stream| {
+        let lines = BufReader::new(stream.try_clone().unwrap()).lines();
+        for line in lines.map_while(Result::ok) {
+            // Each command is an array.
+            if line.starts_with('*') {
+                let _ = stream.write_all(b"-ERR the quota is used up\r\n");
+            } else if line == "PING" {
+                break;
+            }
+        }
+    }));
+    let state = check.run_after_a_minute().await;
+    assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
+    assert!(state.message().contains("the quota"), "{state:?}");
+    check.stop().await;
 }
