@@ -7,6 +7,7 @@ use health_core::{CheckExt, CheckState, model::Cause};
 use health_nats::NatsCheck;
 use health_testkit::assertions::assert_unhealthy;
 use health_testkit::harness::{Monitored, result};
+use health_testkit::proxy::Proxy;
 use health_testkit::server::{Server, free_port};
 
 use crate::{start, url};
@@ -57,6 +58,34 @@ async fn jetstream_is_unhealthy_until_it_has_a_leader() {
     let _peer = member(two, one);
     monitored
         .run_until("a leader", CheckState::is_healthy)
+        .await;
+    monitored.stop().await;
+}
+
+#[tokio::test]
+async fn the_run_after_a_failure_of_jetstream_may_reach_another_server() {
+    let without = start(&[]);
+    let with = Server::start(|directory, port| {
+        let mut command = Command::new("nats-server");
+        command
+            .args(["--addr", "127.0.0.1", "--port", &port.to_string()])
+            .args(["--jetstream", "--store_dir"])
+            .arg(directory);
+        command
+    });
+    let (balancer, port) = Proxy::start(without.port, Duration::ZERO);
+    let check = NatsCheck::connect(&format!("nats://127.0.0.1:{port}")).unwrap();
+    let check = check.expect_jetstream().interval(Duration::from_hours(1));
+    let monitored = Monitored::start(check.thresholds(1, 1));
+    let has_failed = |state: &CheckState| state.message().contains("has no JetStream");
+    monitored.run_until("a failure", has_failed).await;
+
+    let connections = balancer.accepted();
+    balancer.move_to(with.port);
+    let state = monitored.run_now().await;
+    assert!(balancer.accepted() > connections, "{state:?}");
+    monitored
+        .run_until("JetStream", CheckState::is_healthy)
         .await;
     monitored.stop().await;
 }
