@@ -88,6 +88,8 @@ fn a_suspended_process_stays_alive_and_becomes_ready_again() {
     let before = beats(&mut keep_alive);
 
     signal(&child, "STOP");
+    // The signal is asynchronous, and the request must arrive during the suspension.
+    until("the stop of all threads", || is_stopped(child.id()));
     // A request during the suspension is answered first.
     let queued = std::thread::spawn(move || get(address, "/live"));
     std::thread::sleep(SUSPENDED);
@@ -115,6 +117,15 @@ fn a_suspended_process_stays_alive_and_becomes_ready_again() {
     let mut rest = String::new();
     stdout.read_to_string(&mut rest).unwrap();
     assert!(child.wait().unwrap().success(), "{rest}");
+}
+
+/// Whether all threads of the process have stopped. Without `/proc`, they are assumed to have.
+fn is_stopped(process: u32) -> bool {
+    let threads = std::fs::read_dir(format!("/proc/{process}/task"));
+    let paths = threads.into_iter().flatten().flatten();
+    paths
+        .filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok())
+        .all(|status| status.contains("State:\tT"))
 }
 
 fn address(stdout: &mut impl BufRead) -> SocketAddr {
