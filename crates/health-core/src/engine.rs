@@ -17,6 +17,7 @@ mod read;
 mod registry;
 mod runs;
 mod schedule;
+mod streak;
 
 use std::sync::Arc;
 use std::time::SystemTime;

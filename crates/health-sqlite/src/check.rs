@@ -9,7 +9,7 @@ use health_checks::server::{
     self, ErrorKind, HumanDuration, InFlight, Progress, ServerError, Stage, timed, within,
 };
 use health_core::integration::lock;
-use health_core::{BoxError, Check, CheckContext, Outcome, Registration};
+use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection, Error, query_scalar};
 
@@ -149,7 +149,9 @@ impl SqliteCheck {
 
 impl From<SqliteCheck> for Registration {
     fn from(check: SqliteCheck) -> Self {
-        server::registration(NAME, "a SQLite database", check)
+        Self::new(NAME, check)
+            .description("a SQLite database")
+            .thresholds(3, 2)
     }
 }
 

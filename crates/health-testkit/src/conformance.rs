@@ -68,7 +68,7 @@ pub fn run_on_file(
         block_on(async {
             let directory = tempfile::tempdir().unwrap();
             let path = directory.path().join("file");
-            assert_defaults(name, &check(&path));
+            assert_defaults(name, &check(&path), 5, 2);
             create(&path).await;
             let before = descriptors();
 
@@ -90,7 +90,7 @@ pub fn run_with_hung_resolver<S: ServerCheck>(test: &str) {
 }
 
 async fn run_on_server<S: ServerCheck>() {
-    assert_defaults(S::NAME, &S::own(1));
+    assert_defaults(S::NAME, &S::own(1), 2, 1);
     let mut server = S::start().await;
     let port = server.port;
 
@@ -116,13 +116,16 @@ async fn run_on_server<S: ServerCheck>() {
     S::end(server);
 }
 
-fn assert_defaults(name: &str, check: &Registration) {
+fn assert_defaults(name: &str, check: &Registration, interval_secs: u64, successes: u32) {
     let spec = check.spec();
     assert_eq!(spec.name(), name);
     assert_eq!(spec.impact(), Impact::NonCritical);
-    assert_eq!(spec.interval(), Duration::from_secs(5));
+    assert_eq!(spec.interval(), Duration::from_secs(interval_secs));
     assert_eq!(spec.timeout(), Duration::from_secs(5));
-    assert_eq!((spec.thresholds().down, spec.thresholds().up), (3, 2));
+    assert_eq!(
+        (spec.thresholds().down, spec.thresholds().up),
+        (3, successes)
+    );
 }
 
 async fn one_connection_is_kept_until_the_check_is_dropped(check: Registration, port: u16) {

@@ -268,9 +268,9 @@ struct Node(Health);
 impl Node {
     fn start(pool: &impl PoolUnderTest) -> Self {
         let check = pool.check(seconds(60)).critical();
-        let check = check.interval(seconds(5)).timeout(seconds(5));
+        let check = check.interval(seconds(2)).timeout(seconds(5));
         let health = Health::new();
-        health.register(check.confirm_interval(seconds(2))).unwrap();
+        health.register(check).unwrap();
         health.start().unwrap();
         Self(health)
     }

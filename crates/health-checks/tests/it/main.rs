@@ -17,6 +17,7 @@ mod gauge;
 mod input;
 mod net;
 mod passive;
+mod server_timing;
 mod support;
 mod system;
 mod testing;

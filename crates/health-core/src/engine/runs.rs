@@ -65,11 +65,19 @@ impl Engine {
 
     /// Records the result of a run, and returns when the next one starts. A late result is dropped.
     pub(crate) fn finish(&mut self, key: Key, result: Sanitized, now: Now) -> NextStep {
-        let entry = self.by_key(key);
-        let Some(run) = entry.and_then(|(_, entry)| entry.schedule.run.take()) else {
+        let Some((_, entry)) = self.by_key(key) else {
+            return NextStep::Exit;
+        };
+        let Some(run) = entry.schedule.run.take() else {
             return NextStep::Exit;
         };
         if !run.is_abandoned {
+            let streak = entry.schedule.streak;
+            if result.outcome.status == Status::Unhealthy
+                && streak.is_confirmed_by(&entry.spec, run.began, now.mono)
+            {
+                entry.hysteresis.skip_to_last_failure(entry.spec.thresholds);
+            }
             self.record(key, result, Some(now.mono.since(run.began)), None, now);
         }
         let seed = self.seed ^ key.0;
@@ -98,7 +106,7 @@ impl Engine {
                 continue;
             };
             let elapsed = now.mono.since(run.began);
-            let timeout = entry.spec.timeout;
+            let timeout = run.timeout;
             let message = if run.is_abandoned {
                 let seconds = elapsed.as_secs();
                 format!("no result within {timeout:?}; still running after {seconds} s")

@@ -14,6 +14,8 @@ use crate::model::spec::Spec;
 use crate::model::state::CheckState;
 use crate::model::status::Status;
 
+use super::streak::FailureStreak;
+
 /// If a check blocks its thread, the engine reports the timeout this long after the deadline.
 const TIMEOUT_GRACE: Duration = Duration::from_millis(100);
 
@@ -41,12 +43,14 @@ pub(super) struct Schedule {
     /// How many runs in a row have left the status unhealthy. A success below the threshold counts
     /// too, so that a flapping check backs off.
     unhealthy_runs: u32,
+    pub(super) streak: FailureStreak,
 }
 
 /// A run in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Run {
     pub(super) began: Moment,
+    pub(super) timeout: Duration,
     /// When the engine records its next timeout, unless it has returned.
     overdue_at: Moment,
     /// Whether its result will be dropped.
@@ -64,6 +68,7 @@ impl Schedule {
             wake: Arc::default(),
             started_runs: 0,
             unhealthy_runs: 0,
+            streak: FailureStreak::default(),
         }
     }
 
@@ -80,11 +85,13 @@ impl Schedule {
 
     /// Begins a run, and returns its deadline.
     pub(super) fn begin_run(&mut self, spec: &Spec, now: Moment) -> Moment {
-        let deadline = now.after(spec.timeout);
+        let timeout = self.streak.timeout(spec);
+        let deadline = now.after(timeout);
         self.is_requested = false;
         self.started_runs += 1;
         self.run = Some(Run {
             began: now,
+            timeout,
             overdue_at: deadline.after(TIMEOUT_GRACE),
             is_abandoned: false,
         });
@@ -115,6 +122,8 @@ impl Schedule {
             let advance = jitter(seed, self.started_runs, pause / 4);
             next = next.min(now.after(pause.saturating_sub(advance)));
         }
+        let confirmation = self.streak.record(spec, hysteresis, began, now);
+        let next = confirmation.unwrap_or(next);
         self.starts_at = next.max(began.after(spec.min_interval));
     }
 
@@ -145,6 +154,7 @@ impl Schedule {
         self.is_requested = false;
         self.waiting.clear();
         self.unhealthy_runs = 0;
+        self.streak = FailureStreak::default();
     }
 }
 

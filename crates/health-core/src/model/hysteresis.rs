@@ -75,6 +75,20 @@ impl Hysteresis {
             .is_some_and(|streak| !streak.reversed || streak.length > 1)
     }
 
+    /// How many results in a row have been unhealthy, while the status is not.
+    pub(crate) fn unconfirmed_failures(self) -> Option<u32> {
+        self.streak
+            .filter(|streak| streak.nearest == Status::Unhealthy)
+            .map(|streak| streak.length)
+    }
+
+    /// Makes the next worse result reach its threshold.
+    pub(crate) fn skip_to_last_failure(&mut self, thresholds: Thresholds) {
+        if let Some(streak) = self.streak.as_mut().filter(|streak| streak.worse) {
+            streak.length = thresholds.needed(true) - 1;
+        }
+    }
+
     /// The first result applies at once. Then: `down` consecutive results worse
     /// than the status lower it to the mildest of them, `up`
     /// consecutive better ones raise it to the worst of them.

@@ -30,6 +30,8 @@ pub struct Spec {
     pub(crate) allows_restart: bool,
     /// The owner of the check logs what it reports, so only the timeline has those changes.
     pub(crate) logs_own_results: bool,
+    /// Failures are confirmed by the time for which they last; see `engine/streak.rs`.
+    pub(crate) checks_server: bool,
     /// The first invalid option of a ready-made check.
     pub(crate) problem: Option<String>,
 }
@@ -105,6 +107,7 @@ impl Spec {
             enabled: true,
             allows_restart: true,
             logs_own_results: false,
+            checks_server: false,
             problem: None,
         }
     }

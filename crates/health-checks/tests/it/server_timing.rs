@@ -1,0 +1,176 @@
+//! How soon the check of a server counts an outage, and what it rides out, with its defaults.
+
+use std::time::Duration;
+
+use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
+use health_core::{
+    Check, CheckContext, CheckExt, Health, Outcome, Probe, Registration, async_trait,
+};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use State::{Dead, Silent, Up};
+
+const TICK: Duration = Duration::from_millis(10);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum State {
+    /// Responds after this many milliseconds.
+    Up(u64),
+    /// Refuses the connection.
+    Dead,
+    /// Responds once it is in another state.
+    Silent,
+}
+
+struct Client(watch::Receiver<State>);
+
+impl Client {
+    async fn query(&self) -> Result<(), ServerError> {
+        let mut states = self.0.clone();
+        let state = *states.wait_for(|state| *state != Silent).await.unwrap();
+        let Up(latency) = state else {
+            return Err(ServerError::new(ErrorKind::Refused));
+        };
+        sleep(ms(latency)).await;
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Check for Client {
+    async fn check(&self, cx: &CheckContext) -> Outcome {
+        match within(server::deadline(cx), Stage::Query, self.query()).await {
+            Ok(Ok(())) => Outcome::healthy(),
+            Ok(Err(error)) | Err(error) => error.outcome("db"),
+        }
+    }
+}
+
+fn ms(milliseconds: u64) -> Duration {
+    Duration::from_millis(milliseconds)
+}
+
+/// Times at which a fault begins, which cover an interval of the check.
+fn phases() -> impl Iterator<Item = Duration> {
+    (0..20).map(|step| ms(step * 100 + 95))
+}
+
+struct Node {
+    health: Health,
+    server: watch::Sender<State>,
+}
+
+impl Node {
+    /// Starts a node, and returns once it has been ready for some runs and for `phase`.
+    async fn start(
+        state: State,
+        phase: Duration,
+        options: fn(Registration) -> Registration,
+    ) -> Self {
+        let server = watch::Sender::new(state);
+        let check = server::registration("db", "a server", Client(server.subscribe()));
+        let health = Health::new();
+        health.register(options(check.critical())).unwrap();
+        health.start().unwrap();
+        sleep(ms(20_000) + phase).await;
+
+        let node = Self { health, server };
+        assert!(node.is_ready());
+        node
+    }
+
+    fn is_ready(&self) -> bool {
+        self.health.verdict(Probe::Ready).passing
+    }
+
+    /// Sets the server's state, and returns how long it takes until `holds`.
+    async fn time_until(&self, state: State, holds: impl Fn(&Self) -> bool) -> Duration {
+        self.server.send_replace(state);
+        let begin = Instant::now();
+        while !holds(self) {
+            assert!(begin.elapsed() < ms(600_000), "{:?}", self.health.report());
+            sleep(TICK).await;
+        }
+        begin.elapsed()
+    }
+
+    async fn fail_once(&self, state: State) {
+        let has_failed = |node: &Self| {
+            let check = node.health.check_state("db").unwrap();
+            check.reason().starts_with("failing 1 of 3")
+        };
+        self.time_until(state, has_failed).await;
+    }
+
+    async fn assert_stays_ready(&self, state: State, time: Duration) {
+        self.server.send_replace(state);
+        let begin = Instant::now();
+        while begin.elapsed() < time {
+            assert!(self.is_ready(), "{state:?}: {:?}", self.health.report());
+            sleep(TICK).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_counts_within_seconds_and_its_end_at_the_next_run() {
+    for (fault, limit) in [(Dead, 7_000), (Silent, 9_700)] {
+        for phase in phases() {
+            let node = Node::start(Up(1), phase, |check| check).await;
+
+            let time = node.time_until(fault, |node| !node.is_ready()).await;
+            assert!(time <= ms(limit), "{fault:?} at {phase:?}: {time:?}");
+
+            sleep(ms(20_000)).await;
+            let time = node.time_until(Up(1), Node::is_ready).await;
+            assert!(time <= ms(2_000) + TICK, "{fault:?} at {phase:?}: {time:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_outage_and_slow_responses_after_it_are_ridden_out() {
+    for fault in [Dead, Silent] {
+        for phase in phases() {
+            let node = Node::start(Up(1), phase, |check| check).await;
+
+            node.assert_stays_ready(fault, ms(4_900)).await;
+            node.assert_stays_ready(Up(2_500), ms(10_000)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_server_stays_ready_after_a_single_failure() {
+    for (before, fault, after) in [
+        (1, Dead, 4_500),
+        (1, Silent, 1_200),
+        (1, Silent, 2_700),
+        (1_200, Silent, 4_500),
+    ] {
+        let node = Node::start(Up(before), Duration::ZERO, |check| check).await;
+
+        node.fail_once(fault).await;
+        node.assert_stays_ready(Up(after), ms(20_000)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn options_that_ask_for_patience_get_it() {
+    type Options = fn(Registration) -> Registration;
+    let cases: [(Options, u64, u64); 5] = [
+        (|check| check.thresholds(13, 1), 29_000, 40_000),
+        (|check| check.timeout(ms(30_000)), 45_000, 45_000),
+        (|check| check.min_interval(ms(30_000)), 30_000, 70_000),
+        (|check| check.confirm_interval(ms(2_000)), 14_000, 20_000),
+        (CheckExt::live, 14_000, 20_000),
+    ];
+    for (options, patience, limit) in cases {
+        let node = Node::start(Up(1), Duration::ZERO, options).await;
+
+        node.assert_stays_ready(Silent, ms(patience)).await;
+        let time = node.time_until(Silent, |node| !node.is_ready()).await;
+        assert!(time <= ms(limit), "{patience}: {time:?}");
+    }
+}

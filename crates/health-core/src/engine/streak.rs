@@ -1,0 +1,93 @@
+//! Decides when the failures of a server's check are confirmed. Pure.
+//!
+//! Failures come 2.5 s apart, so the third comes after 5 s, and a shorter outage is ridden out. A
+//! server that hangs has used up that time after a single run. Two more timeouts would only lose
+//! requests, so one shorter run follows at once, and stands for both.
+
+use std::time::Duration;
+
+use crate::model::hysteresis::Hysteresis;
+use crate::model::moment::Moment;
+use crate::model::spec::Spec;
+use crate::model::status::{Probe, Status};
+
+/// The time between the starts of two failed runs, unless the check sets its own.
+const STEP: Duration = Duration::from_millis(2_500);
+
+/// The runs that have failed in a row, while the check is not unhealthy yet.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct FailureStreak {
+    /// When the first of them began.
+    since: Option<Moment>,
+    /// Whether the next run follows one that hung.
+    follows_hang: bool,
+    /// How long the last run before them took.
+    usual_latency: Duration,
+}
+
+impl FailureStreak {
+    /// Returns how long the next run may take.
+    ///
+    /// After a hang, the default leaves 3 s, which is enough for a slow login on a new connection.
+    /// A server that was slow before, or a busy pool, gets more.
+    pub(super) fn timeout(self, spec: &Spec) -> Duration {
+        if !self.follows_hang {
+            return spec.timeout;
+        }
+        let shortest = spec.timeout / 5 * 3;
+        let usual = self.usual_latency.saturating_mul(4);
+        usual.clamp(shortest, spec.timeout)
+    }
+
+    /// Whether a run that `began` and has failed `now` reaches the threshold, because it has hung
+    /// for the time of the remaining runs. The first failure never does.
+    pub(super) fn is_confirmed_by(self, spec: &Spec, began: Moment, now: Moment) -> bool {
+        let (Some(since), Some(step)) = (self.since, step(spec)) else {
+            return false;
+        };
+        let steps = spec.thresholds.down.saturating_sub(1);
+        has_hung(spec, began, now) && now.since(since) >= step.saturating_mul(steps)
+    }
+
+    /// Records a run that `began` and has ended `now`. If it has to be confirmed, returns when the
+    /// next one starts.
+    pub(super) fn record(
+        &mut self,
+        spec: &Spec,
+        hysteresis: Hysteresis,
+        began: Moment,
+        now: Moment,
+    ) -> Option<Moment> {
+        let (Some(failures), Some(step)) = (hysteresis.unconfirmed_failures(), step(spec)) else {
+            let has_passed = hysteresis.status() != Some(Status::Unhealthy);
+            *self = Self::default();
+            if has_passed {
+                self.usual_latency = now.since(began);
+            }
+            return None;
+        };
+
+        let since = self.since.filter(|_| failures > 1).unwrap_or(began);
+        let due = since.after(step.saturating_mul(failures));
+        self.since = Some(since);
+        self.follows_hang = due <= now && has_hung(spec, began, now);
+        Some(due.max(now))
+    }
+}
+
+/// The time between two failed runs; `None` if these rules do not apply. A check that counts for
+/// liveness gets its time to recover before a restart.
+fn step(spec: &Spec) -> Option<Duration> {
+    if !spec.checks_server || spec.probes.contains(Probe::Live) {
+        return None;
+    }
+    match spec.confirm_interval {
+        Some(step) => (step < spec.interval).then_some(step),
+        None => Some(STEP.min(spec.interval.saturating_add(spec.interval / 4))),
+    }
+}
+
+/// Checks end shortly before their timeout, and the run after a hang has three fifths of it.
+fn has_hung(spec: &Spec, began: Moment, now: Moment) -> bool {
+    now.since(began) >= spec.timeout / 2
+}
