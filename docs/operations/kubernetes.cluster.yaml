@@ -54,7 +54,7 @@ spec:
             failureThreshold: 30
           readinessProbe:
             httpGet: { path: /health/ready, port: health }
-            periodSeconds: 2
+            periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 2
             successThreshold: 1

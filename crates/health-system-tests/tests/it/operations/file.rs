@@ -38,12 +38,4 @@ impl File {
         std::fs::write(&path, &self.text).unwrap();
         path.display().to_string()
     }
-
-    /// The text between two others, on the first line that contains both.
-    pub(super) fn between(&self, before: &str, after: &str) -> &str {
-        self.text
-            .lines()
-            .find_map(|line| Some(line.split_once(before)?.1.split_once(after)?.0))
-            .unwrap_or_else(|| panic!("{} has nothing between {before:?}, {after:?}", self.name))
-    }
 }

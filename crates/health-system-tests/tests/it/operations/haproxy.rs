@@ -31,7 +31,7 @@ impl Proxy {
             .with("127.0.0.1:8080", servers[0])
             .with("127.0.0.1:8081", servers[1])
             .with("/run/haproxy/admin.sock", &socket.display().to_string())
-            .with("inter 2s", "inter 100ms");
+            .with("inter 500ms", "inter 100ms");
         let path = file.put(directory);
         let (good, output) = run("haproxy", &["-c", "-f", &path], "");
         assert!(good, "{output}");
@@ -50,6 +50,11 @@ impl Proxy {
 
     /// Waits until a server has this status, and its last probe this code.
     fn wait(&mut self, name: &str, status: &str, code: &str) {
+        self.wait_in("nodes", name, status, code);
+    }
+
+    fn wait_in(&mut self, backend: &str, name: &str, status: &str, code: &str) {
+        let name = &format!("{backend},{name}");
         let socket = &self.socket;
         let what = format!("{name} is {status}");
         self.program.wait(&what, || {
@@ -74,7 +79,7 @@ fn server(socket: &Path, name: &str) -> Option<(String, String)> {
     let (status, code) = (column("status")?, column("check_code")?);
     let line = table
         .lines()
-        .find(|line| line.starts_with(&format!("nodes,{name},")))?;
+        .find(|line| line.starts_with(&format!("{name},")))?;
     let cells: Vec<_> = line.split(',').collect();
     Some((cells[status].to_owned(), cells[code].to_owned()))
 }
@@ -100,6 +105,46 @@ fn haproxy_removes_an_unready_node_until_it_recovers() {
     pair.directory.write("db-a");
     haproxy.wait("node-1", "UP", "200");
     assert_eq!(answering(&haproxy.front), only(&["a", "b"]));
+}
+
+#[test]
+fn without_a_ready_node_only_unhealthy_ones_get_requests() {
+    let directory = Directory::new("haproxy-last-resort");
+    let start = |id: &str| {
+        directory.write(&format!("db-{id}"));
+        let check = directory.check(&format!("db-{id}"), ":critical");
+        let maintenance = directory.path(&format!("maintenance-{id}"));
+        let maintenance = maintenance.to_str().unwrap();
+        let flags = format!(
+            "--listen 127.0.0.1:0 --node-id {id} --interval 50ms --without-own-checks \
+             --drain-delay 1h --deadline 2h"
+        );
+        let mut flags: Vec<_> = flags.split(' ').collect();
+        flags.extend(["--file-check", &check, "--maintenance-file", maintenance]);
+        let node = Node::start_as(&flags);
+        node.wait_until("/ready", |code, _| code == 200);
+        node
+    };
+    let (a, b) = (start("a"), start("b"));
+    let mut haproxy = Proxy::start(&directory, [&a, &b].map(host));
+    // Every node serves `/live`, so only HAProxy can fail it.
+    let url = format!("http://{}/live", haproxy.front);
+
+    directory.remove("db-a");
+    directory.remove("db-b");
+    for node in ["node-1", "node-2"] {
+        haproxy.wait(node, "DOWN", "503");
+        haproxy.wait_in("last-resort", node, "UP", "503");
+    }
+    assert_eq!(get(&url).0, 200);
+
+    directory.write("maintenance-a");
+    haproxy.wait_in("last-resort", "node-1", "DOWN", "503");
+    assert_eq!(get(&url).0, 200);
+
+    b.signal("TERM");
+    haproxy.wait_in("last-resort", "node-2", "DOWN", "503");
+    assert_eq!(get(&url).0, 503);
 }
 
 #[test]

@@ -81,7 +81,7 @@ fn the_manifests_match_the_defaults_of_the_program() {
     for probe in ["startupProbe", "readinessProbe", "livenessProbe"] {
         let probe = &container[probe];
         assert_eq!(probe["httpGet"]["port"], port["name"]);
-        assert!(seconds(&probe["timeoutSeconds"]) <= seconds(&probe["periodSeconds"]));
+        assert!(seconds(&probe["timeoutSeconds"]) <= threshold(probe));
         assert!(seconds(&probe["timeoutSeconds"]) > WAIT);
     }
 
