@@ -32,6 +32,21 @@ pub(crate) const FAILURE_TO_503: Figure = without_budget("the check fails: time 
 pub(crate) const PEER_HANG_TO_503: Figure = without_budget(HANG_TO_503.title, "ms");
 pub(crate) const HANG_TO_503: Figure = figure("the check hangs: time until 503", 11_000.0, "ms");
 
+pub(crate) const LOST_TO_LONG_OUTAGE: Figure =
+    without_budget("the primary is dead for 30 s: lost requests", "");
+pub(crate) const LOST_AFTER_RETURN: Figure = without_budget("of those, after it is back", "");
+pub(crate) const LOST_TO_SHORT_OUTAGE: Figure =
+    without_budget("the primary is dead for 7 to 12 s: lost requests", "");
+pub(crate) const LOST_TO_REFUSED_LINK: Figure =
+    without_budget("one replica's connections are refused: lost requests", "");
+pub(crate) const LOST_TO_SILENT_LINK: Figure =
+    without_budget("one replica's link is silent: lost requests", "");
+pub(crate) const LOST_TO_LOCK: Figure = figure(
+    "a lock fills the pool: lost reads that need no pool",
+    0.0,
+    "",
+);
+
 pub(crate) const CLEAN_CLONE: Figure = figure("`cargo test` from a clean clone", 7.0, "min");
 pub(crate) const CLEAN_BUILD: Figure =
     figure("probes and shutdown ÷ hand-written: build CPU", 2.0, "×");

@@ -38,6 +38,12 @@ impl Databases {
         Ok(databases)
     }
 
+    /// Starts PostgreSQL again after it has stopped, and waits until it responds.
+    pub(crate) fn restart(&mut self) -> Result<()> {
+        self.server = postgres::restart(&self.directory.path().join("postgres"), &self.server)?;
+        wait_for("PostgreSQL", || self.query("SELECT 1").ok()).map(drop)
+    }
+
     /// Runs `sql` in one PostgreSQL transaction, and returns the result.
     pub(crate) fn query(&self, sql: &str) -> Result<String> {
         let output = build::run(Command::new("psql").args(["-XAtqc", sql, &self.postgres()]))?;

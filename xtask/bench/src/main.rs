@@ -12,6 +12,7 @@ mod client;
 mod clock;
 mod cluster;
 mod etcd;
+mod haproxy;
 mod measure;
 mod meter;
 mod postgres;

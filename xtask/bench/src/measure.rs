@@ -13,6 +13,7 @@ mod idle;
 mod lag;
 mod members;
 mod metrics;
+mod outages;
 mod overload;
 mod peers;
 mod ready;
@@ -30,6 +31,7 @@ pub(crate) type Measurement = (&'static str, &'static str, fn(&Table) -> Result<
 
 pub(crate) const ALL: &[Measurement] = &[
     ("peers", "peers", peers::run),
+    ("peers", "outages", outages::run),
     ("costs", "clean_clone", clean_clone::run),
     ("costs", "binary", binary::run),
     ("costs", "idle", idle::run),

@@ -19,7 +19,9 @@ if [ "$(id -u)" = 0 ]; then
     user="setpriv --reuid=postgres --regid=postgres --clear-groups"
 fi
 cd /
-if [ $# = 2 ]; then
+if [ -e "$1/PG_VERSION" ]; then
+    echo "the server has run before"
+elif [ $# = 2 ]; then
     $user "$bin/initdb" --username=postgres --auth=trust --pgdata="$1" > /dev/null
 else
     chmod 700 "$1"
@@ -38,7 +40,12 @@ pub(crate) fn url(address: SocketAddr) -> String {
 
 /// Starts a server with its data in the empty `directory`. The `postgres` user needs no password.
 pub(crate) fn start(directory: &Path) -> Result<Server> {
-    run_script(directory, &[])
+    run_script(directory, &[free_address()?.port()])
+}
+
+/// Starts a server again that has stopped.
+pub(crate) fn restart(directory: &Path, stopped: &Server) -> Result<Server> {
+    run_script(directory, &[stopped.address.port()])
 }
 
 /// Starts a standby of `primary` that replicates through the proxy at `link`.
@@ -47,12 +54,12 @@ pub(crate) fn start_standby(
     primary: &Server,
     link: SocketAddr,
 ) -> Result<Server> {
-    run_script(directory, &[primary.address.port(), link.port()])
+    let port = free_address()?.port();
+    run_script(directory, &[port, primary.address.port(), link.port()])
 }
 
-fn run_script(directory: &Path, upstream: &[u16]) -> Result<Server> {
-    let port = free_address()?.port().to_string();
+fn run_script(directory: &Path, ports: &[u16]) -> Result<Server> {
     let mut command = Command::new("sh");
-    command.args(["-c", SCRIPT, "sh"]).arg(directory).arg(port);
-    Server::start(command.args(upstream.iter().map(u16::to_string)))
+    command.args(["-c", SCRIPT, "sh"]).arg(directory);
+    Server::start(command.args(ports.iter().map(u16::to_string)))
 }
