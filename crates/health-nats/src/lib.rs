@@ -5,6 +5,7 @@
 //! consumers are not checked.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+mod addresses;
 mod check;
 mod connection;
 mod error;

@@ -14,6 +14,7 @@ use std::process::Command;
 use health_testkit::server::Server;
 
 mod adapters;
+mod addresses;
 mod check;
 mod conformance;
 mod input;

@@ -18,7 +18,7 @@ use rustix::process::Signal;
 
 use crate::url;
 
-fn start(files: Files, requires_client_certificate: bool) -> Server {
+pub(crate) fn start(files: Files, requires_client_certificate: bool) -> Server {
     Server::start(move |_, port| {
         let mut command = Command::new("nats-server");
         command.args(["--addr", "127.0.0.1", "--port", &port.to_string(), "--tls"]);

@@ -1,0 +1,72 @@
+//! Connects to a host name although some of its addresses are silent. By itself, the client would
+//! wait 5 s for each.
+
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::time::Duration;
+
+use async_nats::{ConnectOptions, ServerAddr};
+use futures_util::future::{Either, select};
+use health_checks::server::{ServerError, connect_to_any};
+use tokio::time::sleep;
+
+/// The head start of the service's own timeout over the shorter ones.
+const HEAD_START: Duration = Duration::from_millis(250);
+/// The time for each address. The longer ones leave room for a slow login.
+const SHORT_TIMEOUTS: [Duration; 3] = [
+    Duration::from_millis(250),
+    Duration::from_secs(1),
+    Duration::from_secs(2),
+];
+
+/// Connects to the first of `addresses` that accepts the login, and verifies a certificate against
+/// the host of `server`. The options must either require TLS or make it optional.
+pub(crate) async fn connect_by_address<C, F>(
+    server: &ServerAddr,
+    addresses: &[SocketAddr],
+    options: ConnectOptions,
+    connect: impl Fn(ServerAddr, ConnectOptions) -> F,
+) -> Result<C, ServerError>
+where
+    F: Future<Output = Result<C, ServerError>>,
+{
+    let options = options.tls_server_name(server.host());
+    connect_to_any(addresses, |address| {
+        // A URL cannot hold the zone of an IPv6 address.
+        let url = format!("{}://{address}", server.scheme()).parse();
+        connect(url.unwrap_or_else(|_| server.clone()), options.clone())
+    })
+    .await
+}
+
+/// Connects with the service's options, and leaves the addresses to the client. Setting
+/// `tls_server_name` would replace the service's, or turn TLS on, and the options are private.
+///
+/// While the first attempt takes long, further ones give each address less time.
+pub(crate) async fn connect_by_name<C, F>(
+    server: &ServerAddr,
+    addresses: &[SocketAddr],
+    options: ConnectOptions,
+    connect: impl Fn(ServerAddr, ConnectOptions) -> F,
+) -> Result<C, ServerError>
+where
+    F: Future<Output = Result<C, ServerError>>,
+{
+    let first = pin!(connect(server.clone(), options.clone()));
+    if addresses.len() == 1 {
+        return first.await;
+    }
+
+    let further = pin!(async {
+        sleep(HEAD_START).await;
+        connect_to_any(&SHORT_TIMEOUTS, |&timeout| {
+            connect(server.clone(), options.clone().connection_timeout(timeout))
+        })
+        .await
+    });
+    match select(first, further).await {
+        // The first address may only be slow.
+        Either::Right((Err(error), first)) if !error.kind().is_permanent() => first.await,
+        Either::Left((result, _)) | Either::Right((result, _)) => result,
+    }
+}
