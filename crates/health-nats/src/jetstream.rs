@@ -6,16 +6,24 @@ use async_nats::{Client, Request, RequestErrorKind};
 use health_checks::server::{ErrorKind, ServerError, Stage, within};
 use serde_json::Value;
 
-pub(crate) async fn check(client: &Client, deadline: Instant) -> Result<(), ServerError> {
+/// Requests the account's information at `subject`.
+pub(crate) async fn check(
+    client: &Client,
+    subject: &str,
+    deadline: Instant,
+) -> Result<(), ServerError> {
     // Unlike the client's shared inbox, a new inbox leaves nothing behind after a timeout.
     let request = Request::new().inbox(client.new_inbox()).timeout(None);
-    let response = client.send_request("$JS.API.INFO", request);
+    let response = client.send_request(subject.to_owned(), request);
     // Until a cluster notices that its leader is lost, no server responds.
     let response = within(deadline, Stage::Answer, response).await;
-    match response.map_err(|error| error.quoting("no response from JetStream to $JS.API.INFO"))? {
+    let response = response
+        .map_err(|error| error.quoting(format!("no response from JetStream to {subject}")))?;
+    match response {
         Ok(response) => judge(&response.payload),
         Err(error) if error.kind() == RequestErrorKind::NoResponders => {
-            Err(ServerError::new(ErrorKind::Specific("has no JetStream")).quoting(error))
+            let error = ServerError::new(ErrorKind::Specific("has no JetStream"));
+            Err(error.quoting(format!("no responders for {subject}")))
         }
         Err(error) => Err(ServerError::new(ErrorKind::Other).quoting(error)),
     }

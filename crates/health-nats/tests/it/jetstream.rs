@@ -9,6 +9,7 @@ use health_testkit::assertions::assert_unhealthy;
 use health_testkit::harness::{Monitored, result};
 use health_testkit::proxy::Proxy;
 use health_testkit::server::{Server, free_port};
+use health_testkit::tls::passes;
 
 use crate::{start, url};
 
@@ -87,5 +88,44 @@ async fn the_run_after_a_failure_of_jetstream_may_reach_another_server() {
     monitored
         .run_until("JetStream", CheckState::is_healthy)
         .await;
+    monitored.stop().await;
+}
+
+fn configured(settings: String) -> Server {
+    Server::start(move |directory, port| {
+        let config = directory.join("config");
+        std::fs::write(&config, format!("listen: 127.0.0.1:{port}\n{settings}")).unwrap();
+        let mut command = Command::new("nats-server");
+        command.arg("--config").arg(config).current_dir(directory);
+        command
+    })
+}
+
+#[tokio::test]
+async fn a_leaf_reaches_the_jetstream_of_its_hub_by_the_domain() {
+    let link = format!("127.0.0.1:{}", free_port());
+    let hub = configured(format!(
+        "jetstream {{ domain: hub, store_dir: data }}\nleafnodes {{ listen: {link} }}"
+    ));
+    let leaf = configured(format!(
+        "leafnodes {{ remotes: [{{ url: \"nats://{link}\" }}] }}"
+    ));
+    let in_domain = |server, domain| {
+        let check = NatsCheck::connect(&url(server)).unwrap();
+        check.expect_jetstream_domain(domain).thresholds(1, 1)
+    };
+    passes(in_domain(&hub, "hub")).await;
+    let monitored = Monitored::start(in_domain(&leaf, "hub"));
+    monitored.run_until("the hub", CheckState::is_healthy).await;
+
+    let state = result(check(&leaf)).await;
+    assert_unhealthy(&state, "no responders for $JS.API.INFO");
+    let state = result(in_domain(&leaf, "other")).await;
+    assert_unhealthy(&state, "no responders for $JS.other.API.INFO");
+
+    drop(hub);
+    let is_missing = |state: &CheckState| state.message().contains("has no JetStream");
+    let state = monitored.run_until("the loss of the hub", is_missing).await;
+    assert_unhealthy(&state, "$JS.hub.API.INFO");
     monitored.stop().await;
 }
