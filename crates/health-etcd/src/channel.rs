@@ -33,6 +33,8 @@ use tower::util::BoxCloneSyncService;
 
 use health_checks::server::Resolver;
 
+use crate::login;
+
 /// How many requests may wait for a connection.
 const BUFFER: usize = 16;
 
@@ -135,7 +137,8 @@ impl BalancedChannelBuilder for Connector {
         });
 
         let balanced = Buffer::new(Balance::new(discovered), BUFFER);
-        Ok((Channel::Custom(BoxCloneSyncService::new(balanced)), sender))
+        let channel = tower::service_fn(move |request| login::send(balanced.clone(), request));
+        Ok((Channel::Custom(BoxCloneSyncService::new(channel)), sender))
     }
 }
 

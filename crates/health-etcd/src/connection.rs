@@ -19,8 +19,9 @@ use crate::options::TlsOptions;
 /// The way in which a check or a store reaches etcd. The service's `etcd_client::Client` converts
 /// into one, and its timeouts then apply as well.
 ///
-/// One bad member is not an outage. If a member fails, or is silent for 100 ms (or twice the usual
-/// latency), the request is sent again, in at most 12 attempts. An expired token is renewed.
+/// One bad member is not an outage. If a member fails, is a learner, or is silent for 100 ms (or
+/// twice the usual latency), the request is sent again, in at most 12 attempts. An expired token is
+/// renewed.
 ///
 /// - [`connect`](Self::connect) keeps at most one connection to each endpoint, and stays with a
 ///   member while it responds. List each member: a single endpoint gets a single attempt, and a new
@@ -87,7 +88,8 @@ impl From<Client> for ConnectionSource {
 impl ConnectionSource {
     /// Creates a source with a dedicated client for `[http[s]://][user:password@]host:port`, or for
     /// several endpoints separated by commas. The first request connects. Write special characters
-    /// in a password as `%XX`.
+    /// in a password as `%XX`. As in `etcdctl`, credentials are ignored while etcd's authentication
+    /// is disabled.
     ///
     /// `https://` uses TLS, and verifies the server against the system's root certificates.
     /// Endpoints without a scheme use TLS if another one does, or if there are parameters. The

@@ -67,11 +67,20 @@ pub(crate) fn is_stale_token(error: &Error) -> bool {
             .any(|words| error.to_string().contains(words))
 }
 
+/// Whether this member does not serve the request, although another one may: it is a learner, or
+/// does not know the cluster's version yet. Since version 3.6 etcd reports both as
+/// `FailedPrecondition` instead of `Unavailable`.
+pub(crate) fn is_wrong_member(error: &Error) -> bool {
+    ["rpc not supported for learner", "etcdserver: not capable"]
+        .iter()
+        .any(|words| error.to_string().contains(words))
+}
+
 /// Whether the error lasts until an operator acts.
 #[cfg(feature = "cluster")]
 pub(crate) fn is_permanent(error: &Error) -> bool {
     match code(error) {
-        _ if is_broken(error) => false,
+        _ if is_broken(error) || is_wrong_member(error) => false,
         Some(
             Code::InvalidArgument
             | Code::FailedPrecondition
@@ -100,6 +109,7 @@ pub(crate) fn retry(error: &Error) -> Option<Retry> {
         return Some(Retry::Now);
     }
     match code(error)? {
+        _ if is_wrong_member(error) => Some(Retry::Later),
         // etcd reports a proposal that Raft has dropped as `Unknown`.
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown => {
             Some(Retry::Later)
@@ -180,6 +190,18 @@ mod tests {
             ),
             (Status::resource_exhausted("space exceeded"), (None, true)),
             (Status::permission_denied(""), (None, true)),
+            (
+                Status::failed_precondition("etcdserver: rpc not supported for learner"),
+                (Some(Retry::Later), false),
+            ),
+            (
+                Status::failed_precondition("etcdserver: not capable"),
+                (Some(Retry::Later), false),
+            ),
+            (
+                Status::failed_precondition("etcdserver: lease already exists"),
+                (None, true),
+            ),
         ] {
             let error = Error::GRpcStatus(status);
             assert_eq!((retry(&error), is_permanent(&error)), expected, "{error}");

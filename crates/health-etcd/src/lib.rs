@@ -16,6 +16,7 @@ mod endpoints;
 mod error;
 mod hedge;
 mod key_value;
+mod login;
 mod member;
 mod options;
 #[cfg(feature = "cluster")]

@@ -45,11 +45,6 @@ async fn a_member_of_a_quorum_is_healthy() {
 async fn wrong_credentials_are_reported_and_not_shown() {
     let server = start(&[]);
     wait_for_leader(&server).await;
-    assert_run_unhealthy(
-        with_secret(&endpoint(&server)),
-        "authentication is not enabled",
-    )
-    .await;
     let mut admin = client(&server).await;
     admin.user_add("root", "right", None).await.unwrap();
     admin.user_grant_role("root", "root").await.unwrap();

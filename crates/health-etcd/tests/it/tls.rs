@@ -14,7 +14,7 @@ use health_testkit::tls::{self, Files, passes};
 
 use crate::member;
 
-fn start(files: Files, requires_client_certificate: bool) -> Server {
+pub(crate) fn start(files: Files, requires_client_certificate: bool) -> Server {
     let peer = free_port();
     Server::start(move |directory, port| {
         let url = format!("https://127.0.0.1:{port}");

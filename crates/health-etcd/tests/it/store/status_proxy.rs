@@ -3,14 +3,12 @@
 use std::convert::Infallible;
 use std::future::ready;
 
-use http::{Request, Response};
+use http::Response;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
-use hyper::service::service_fn;
-use hyper::{client, server};
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::net::{TcpListener, TcpStream};
 use tonic::body::Body;
+
+use crate::grpc_proxy;
 
 /// What a client learns when it requests the status.
 #[derive(Clone, Copy)]
@@ -49,38 +47,14 @@ fn field(number: u8, mut value: u64) -> Vec<u8> {
 
 /// Starts a proxy for the etcd at `port`, and returns its endpoint. It ends with the runtime.
 pub(super) async fn start(port: u16, status: Status) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = listener.local_addr().unwrap().to_string();
-    tokio::spawn(async move {
-        loop {
-            let (socket, _) = listener.accept().await.unwrap();
-            tokio::spawn(serve(socket, port, status));
+    let proxy = grpc_proxy::start(port, move |path, response| async move {
+        if path.ends_with("/Status") {
+            rewrite(response, status).await
+        } else {
+            Ok(response.map(Body::new))
         }
     });
-    endpoint
-}
-
-async fn serve(socket: TcpStream, port: u16, status: Status) {
-    let upstream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
-    socket.set_nodelay(true).unwrap();
-    upstream.set_nodelay(true).unwrap();
-    let handshake = client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(upstream));
-    let (sender, connection) = handshake.await.unwrap();
-    tokio::spawn(connection);
-
-    let forward = service_fn(move |request: Request<Incoming>| {
-        let is_status = request.uri().path().ends_with("/Status");
-        let response = sender.clone().send_request(request);
-        async move {
-            if is_status {
-                rewrite(response.await?, status).await
-            } else {
-                Ok(response.await?.map(Body::new))
-            }
-        }
-    });
-    let server = server::conn::http2::Builder::new(TokioExecutor::new());
-    let _ = server.serve_connection(TokioIo::new(socket), forward).await;
+    proxy.await
 }
 
 async fn rewrite(response: Response<Incoming>, status: Status) -> hyper::Result<Response<Body>> {
