@@ -7,5 +7,6 @@ pub(crate) mod proof;
 pub(crate) mod rates;
 pub(crate) mod reports;
 pub(crate) mod sample;
+mod server_error;
 pub(crate) mod source;
 pub(crate) mod timeline;

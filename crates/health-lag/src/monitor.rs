@@ -1,5 +1,6 @@
 //! The monitor: registers followers, and reads their statuses and alerts.
 
+pub(crate) mod claim;
 pub(crate) mod explain;
 pub(crate) mod follower;
 pub(crate) mod shared;
@@ -24,9 +25,6 @@ use crate::monitor::shared::{FollowerEntry, PolledSource, Shared};
 use crate::monitor::statistics::Statistics;
 use crate::monitor::status::FollowerStatus;
 use crate::name::validate_name;
-
-/// The maximum number of followers of one monitor.
-const MAX_FOLLOWERS: usize = 100_000;
 
 /// A monitor of the replication lag of any number of followers.
 ///
@@ -113,17 +111,7 @@ impl LagMonitor {
             .map(|leader| validate_name(leader, redaction))
             .transpose()?;
         let mut registry = lock(&self.shared.registry);
-        if registry.followers.contains_key(&name) {
-            return Err(LagError::Taken(name.to_string()));
-        }
-        if registry.followers.len() >= MAX_FOLLOWERS {
-            return Err(LagError::Full);
-        }
-        let shared_leader = registry.leader(leader.as_ref());
-        let policy = Arc::clone(self.shared.policy_of(&name));
-        let entry = FollowerEntry::new(Arc::clone(&name), leader, shared_leader, policy, now);
-        let entry = Arc::new(entry);
-        registry.followers.insert(name, Arc::clone(&entry));
+        let entry = self.shared.insert(&mut registry, name, leader, None, now)?;
         Ok(self.handle(entry))
     }
 

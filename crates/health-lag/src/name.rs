@@ -33,6 +33,13 @@ pub(crate) fn valid_name(name: &str) -> String {
     chars.take(MAX_NAME).collect()
 }
 
+/// The name for the follower of a source, if another follower has its valid `name`.
+pub(crate) fn numbered_name(name: &str, source: usize) -> String {
+    let suffix = format!(":{source}");
+    let start: String = name.chars().take(MAX_NAME - suffix.len()).collect();
+    start + &suffix
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -51,6 +58,12 @@ mod tests {
             let validated = validate_name(name, &Redaction::default());
             assert_eq!(validated.is_ok(), allowed, "{name}");
         }
+    }
+
+    #[test]
+    fn a_numbered_name_is_not_too_long() {
+        assert_eq!(numbered_name("b", 2), "b:2");
+        assert_eq!(numbered_name(&"x".repeat(60), 12), "x".repeat(57) + ":12");
     }
 
     #[test]

@@ -24,7 +24,7 @@
 //! A replica counts as promoted, and is no longer monitored, only while the source's primary is
 //! that very server. So use an address for the primary that follows a failover. Meanwhile a
 //! dedicated connection to the promoted replica is replaced at most once a second, in case its
-//! address moves too.
+//! address moves too. The check is degraded if no other [`RedisReplica`] of that leader remains.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -421,15 +421,7 @@ impl ReplicaState {
     }
 }
 
-fn source_error(error: ServerError) -> SourceError {
-    let is_permanent = error.kind().is_permanent();
-    let (message, private) = error.into_parts(NAME);
-    let error = SourceError::new(message).permanent(is_permanent);
-    match private {
-        Some(private) => error.with_error(private),
-        None => error,
-    }
-}
+health_lag::define_source_error!(ServerError, NAME);
 
 fn unexpected_answer() -> SourceError {
     source_error(ServerError::new(ErrorKind::UnexpectedAnswer))

@@ -7,7 +7,7 @@ use crate::act::wait::{FASTEST_POLL, UnprovableLag};
 use crate::measure::sample::Evidence;
 use crate::monitor::LagMonitor;
 use crate::monitor::follower::{Follower, Snapshot};
-use crate::name::valid_name;
+use crate::name::{numbered_name, valid_name};
 
 impl LagMonitor {
     /// Returns the followers whose lag is proven to be at most `limit`, sorted by name. Use it to
@@ -116,13 +116,17 @@ impl Selection {
     pub(crate) fn followers(&self) -> Vec<Follower> {
         let mut followers = self.monitor.followers();
         followers.retain(|follower| {
-            self.has_leader(follower.leader()) && !self.excluded.contains(follower.name())
+            self.has_leader(follower.leader())
+                && !self.excluded.contains(follower.name())
+                && !self.excluded.contains(follower.claimed_name())
         });
         followers
     }
 
-    pub(crate) fn excludes(&self, name: &str) -> bool {
-        self.excluded.contains(&valid_name(name))
+    /// Whether the follower that has this name in the source with this number is excluded.
+    pub(crate) fn excludes(&self, name: &str, source: usize) -> bool {
+        let name = valid_name(name);
+        self.excluded.contains(&name) || self.excluded.contains(&numbered_name(&name, source))
     }
 
     pub(crate) fn has_leader(&self, leader: Option<&str>) -> bool {

@@ -41,7 +41,8 @@ impl Follower {
         Self { shared, entry }
     }
 
-    /// Returns the name of the follower, including the poller's prefix.
+    /// Returns the name of the follower, including the poller's prefix and any
+    /// [number](crate::LagMonitor::poll).
     pub fn name(&self) -> &str {
         &self.entry.name
     }
@@ -161,8 +162,10 @@ impl Follower {
             .is_some_and(|state| state.tracker.has_critical_alert())
     }
 
-    pub(crate) fn is_registered(&self) -> bool {
-        lock(&self.entry.state).is_some()
+    /// The name without the number of the source.
+    pub(crate) fn claimed_name(&self) -> &str {
+        let claim = self.entry.claim.get();
+        claim.map_or(self.name(), |claim| &claim.name)
     }
 
     /// Reads this follower, or else the one that has returned under its name and leader.

@@ -4,8 +4,8 @@
 //! held across an await.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use health_core::Health;
@@ -15,13 +15,18 @@ use tokio::sync::{Notify, watch};
 use crate::alert::list::AlertList;
 use crate::alert::{Alert, AlertEvent, AlertKind};
 use crate::clock;
+use crate::error::LagError;
 use crate::measure::position::Leader;
 use crate::measure::source::PollState;
+use crate::monitor::claim::Claim;
 use crate::monitor::explain;
 use crate::monitor::status::FollowerStatus;
 use crate::monitor::tracker::{Changes, FollowerTracker};
 use crate::options::LagOptions;
 use crate::policy::LagPolicy;
+
+/// The maximum number of followers of one monitor.
+const MAX_FOLLOWERS: usize = 100_000;
 
 /// What all handles of a monitor share.
 #[derive(Debug)]
@@ -39,6 +44,8 @@ pub(crate) struct Shared {
     pub(crate) health: WeakHealth,
     pub(crate) redaction: Redaction,
     pub(crate) sources: Mutex<Vec<PolledSource>>,
+    /// The number of sources that were ever added.
+    source_count: AtomicUsize,
 }
 
 /// A source that is being polled.
@@ -87,6 +94,7 @@ impl Shared {
             health: WeakHealth::new(health),
             redaction: redaction(health),
             sources: Mutex::default(),
+            source_count: AtomicUsize::new(0),
         })
     }
 
@@ -94,9 +102,69 @@ impl Shared {
         self.follower_policies.get(follower).unwrap_or(&self.policy)
     }
 
+    /// The number of a new source. The first one has 1.
+    pub(crate) fn next_source_number(&self) -> usize {
+        self.source_count.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// Registers a follower. A numbered one without options has those of the name that it claims.
+    pub(crate) fn insert(
+        &self,
+        registry: &mut Registry,
+        name: Arc<str>,
+        leader: Option<Arc<str>>,
+        claim: Option<&Claim>,
+        now: Duration,
+    ) -> Result<Arc<FollowerEntry>, LagError> {
+        if registry.followers.contains_key(&name) {
+            return Err(LagError::Taken(name.to_string()));
+        }
+        if registry.followers.len() >= MAX_FOLLOWERS {
+            return Err(LagError::Full);
+        }
+
+        let policy = match claim {
+            Some(claim) if !self.follower_policies.contains_key(&*name) => {
+                self.policy_of(&claim.name)
+            }
+            _ => self.policy_of(&name),
+        };
+        let state = RegisteredState {
+            tracker: FollowerTracker::new(now),
+            leader: registry.leader(leader.as_ref()),
+        };
+        let entry = Arc::new(FollowerEntry {
+            name: Arc::clone(&name),
+            leader,
+            policy: Arc::clone(policy),
+            claim: claim.cloned().map(OnceLock::from).unwrap_or_default(),
+            state: Mutex::new(Some(state)),
+        });
+        registry.followers.insert(name, Arc::clone(&entry));
+        Ok(entry)
+    }
+
+    /// Moves a follower to another name. Its alerts end, and fire again under that name.
+    pub(crate) fn rename(
+        &self,
+        registry: &mut Registry,
+        entry: &FollowerEntry,
+        name: Arc<str>,
+    ) -> Result<(), LagError> {
+        let now = self.now();
+        let renamed = self.insert(registry, name, entry.leader.clone(), entry.claim.get(), now)?;
+        registry.followers.remove(&entry.name);
+        let state = entry.close(self, now);
+        *lock(&renamed.state) = state;
+        Ok(())
+    }
+
     pub(crate) fn unregister(&self, entry: &FollowerEntry) {
-        let mut registry = lock(&self.registry);
-        if !entry.close(self, self.now()) {
+        self.remove(&mut lock(&self.registry), entry);
+    }
+
+    pub(crate) fn remove(&self, registry: &mut Registry, entry: &FollowerEntry) {
+        if entry.close(self, self.now()).is_none() {
             return;
         }
         registry.followers.remove(&entry.name);
@@ -177,6 +245,8 @@ pub(crate) struct FollowerEntry {
     pub(crate) name: Arc<str>,
     pub(crate) leader: Option<Arc<str>>,
     pub(crate) policy: Arc<LagPolicy>,
+    /// Set if a source polls the follower.
+    pub(crate) claim: OnceLock<Claim>,
     /// `None` once the follower is unregistered.
     pub(crate) state: Mutex<Option<RegisteredState>>,
 }
@@ -188,32 +258,14 @@ pub(crate) struct RegisteredState {
 }
 
 impl FollowerEntry {
-    pub(crate) fn new(
-        name: Arc<str>,
-        leader_name: Option<Arc<str>>,
-        leader: Arc<Mutex<Leader>>,
-        policy: Arc<LagPolicy>,
-        now: Duration,
-    ) -> Self {
-        let tracker = FollowerTracker::new(now);
-        Self {
-            name,
-            leader: leader_name,
-            policy,
-            state: Mutex::new(Some(RegisteredState { tracker, leader })),
-        }
-    }
-
-    /// Ends the alerts of the follower and forgets its state. Returns false if that was done
+    /// Ends the alerts of the follower, and takes its state. Returns `None` if that was done
     /// already.
-    pub(crate) fn close(&self, shared: &Shared, now: Duration) -> bool {
-        let mut state = lock(&self.state);
-        let Some(RegisteredState { mut tracker, .. }) = state.take() else {
-            return false;
-        };
-        let changes = tracker.end_alerts();
-        shared.report(self, &tracker, &changes, now);
-        true
+    fn close(&self, shared: &Shared, now: Duration) -> Option<RegisteredState> {
+        let mut registered = lock(&self.state);
+        let mut state = registered.take()?;
+        let changes = state.tracker.end_alerts();
+        shared.report(self, &state.tracker, &changes, now);
+        Some(state)
     }
 
     pub(crate) fn status(&self, tracker: &FollowerTracker, now: Duration) -> FollowerStatus {

@@ -1,6 +1,7 @@
 //! The monitor's check: the worst of its sources and followers.
 
 use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -21,6 +22,8 @@ use crate::node::logging::unmonitored;
 /// How long a run waits for the first poll of new sources, so that a normal start reports no
 /// failure.
 const FIRST_POLL_WAIT: Duration = Duration::from_secs(2);
+
+const NO_REPLICA: &str = "its address leads to the primary, so no replica is monitored";
 
 /// Creates the check, with the options that `configure` sets.
 pub(crate) fn registration(
@@ -77,16 +80,34 @@ pub(crate) struct FailingSource {
 }
 
 pub(crate) fn failing_sources(monitor: &LagMonitor, now: Duration) -> Vec<FailingSource> {
-    let failing = monitor.sources().into_iter().filter_map(|source| {
-        let state = source.state.borrow();
-        let (status, message) = source_problem(&state, now)?;
+    let sources = monitor.sources();
+    let polled: Vec<_> = sources
+        .iter()
+        .map(|source| (&source.leader, Arc::clone(&source.state.borrow())))
+        .collect();
+    // A service may list every server as a replica, so one of them may be the primary.
+    let leaders_with_replica: HashSet<_> = polled
+        .iter()
+        .filter(|(_, state)| state.single.is_some() && !is_primary(state))
+        .map(|(leader, _)| *leader)
+        .collect();
+
+    let failing = polled.iter().filter_map(|(leader, state)| {
+        let has_no_replica = is_primary(state) && !leaders_with_replica.contains(leader);
+        let no_replica = has_no_replica.then(|| (Status::Degraded, NO_REPLICA.to_owned()));
+        let (status, message) = source_problem(state, now).or(no_replica)?;
         Some(FailingSource {
-            server: state.server(&source.leader).to_owned(),
+            server: state.server(leader).to_owned(),
             status,
             message,
         })
     });
     failing.collect()
+}
+
+/// Whether a source for a single replica finds the primary at the address of that replica.
+fn is_primary(state: &PollState) -> bool {
+    state.single.is_some() && state.is_inactive && state.error.is_none()
 }
 
 /// What is wrong with a source. Like its followers, it is unhealthy only after its tolerance
@@ -124,7 +145,8 @@ pub(crate) fn health_status(status: &FollowerStatus) -> Status {
         status.evidence,
         Some(Evidence::Incomplete | Evidence::Copying)
     );
-    let unknown = lacks_evidence || status.is_stale();
+    let is_undecided = status.evidence == Some(Evidence::Unprovable) && status.blocks_first_pass;
+    let unknown = lacks_evidence || is_undecided || status.is_stale();
     if status.level == Level::Warning || unknown || !status.conditions.is_empty() {
         return Status::Degraded;
     }

@@ -547,7 +547,7 @@ async fn a_source_for_a_single_replica_expects_it_unless_it_is_promoted() {
     sleep(secs(20)).await;
     assert_eq!(
         health.check_state("lag").unwrap().status(),
-        CheckStatus::Healthy
+        CheckStatus::Degraded
     );
 }
 

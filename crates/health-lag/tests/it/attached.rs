@@ -89,7 +89,7 @@ async fn the_output_is_bounded_with_10_000_failing_followers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_whose_name_is_taken_degrades_the_check_until_the_name_is_free() {
+async fn a_follower_whose_names_are_all_taken_degrades_the_check_until_one_is_free() {
     let log = Log::default();
     let _capture = log.capture();
     let (health, monitor) = started();
@@ -102,6 +102,8 @@ async fn a_follower_whose_name_is_taken_degrades_the_check_until_the_name_is_fre
     let status = async || health.run_now("lag").await.unwrap().status();
     let first = poll("db1");
     assert_eq!(status().await, CheckStatus::Healthy, "waits for the poll");
+    let numbered = monitor.register_follower("my_standby:2").unwrap();
+    numbered.push(Sample::new(7, 7)).unwrap();
     poll("db2");
     assert_eq!(status().await, CheckStatus::Degraded);
     assert_eq!(log.lines_with("leader=db2").len(), 1);

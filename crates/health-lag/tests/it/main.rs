@@ -35,6 +35,7 @@ mod reports;
 mod routing_simulation;
 mod scenario;
 mod section;
+mod several_sources;
 mod status;
 mod switchover;
 mod threads;

@@ -43,15 +43,7 @@ pub(super) fn value<T: FromStr>(answer: &ResultSet, column: usize) -> Result<T, 
     answer.value(column).map_err(source_error)
 }
 
-pub(super) fn source_error(error: ServerError) -> SourceError {
-    let is_permanent = error.kind().is_permanent();
-    let (message, private) = error.into_parts(NAME);
-    let error = SourceError::new(message).permanent(is_permanent);
-    match private {
-        Some(private) => error.with_error(private),
-        None => error,
-    }
-}
+health_lag::define_source_error!(pub(super) ServerError, NAME);
 
 /// The error for a malformed result.
 pub(super) fn unexpected_answer() -> SourceError {

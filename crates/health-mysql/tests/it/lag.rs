@@ -190,6 +190,9 @@ async fn a_failover_begins_another_epoch() {
         source.unknown("is not a replica").await;
     }
     by_gtid(&second, &second).promoted().await;
+    Pager::start(MysqlReplica::new("b", root(&second)).primary(root(&second)))
+        .check_says("degraded: b: its address leads to the primary")
+        .await;
 
     first.restart();
     // Neither follows the other now.

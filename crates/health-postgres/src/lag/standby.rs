@@ -1,19 +1,24 @@
 //! The lag of a standby, read from the standby and optionally its primary.
 
+mod backlog;
 mod state;
 
-use std::sync::OnceLock;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidSettings;
+use health_core::integration::lock;
 use health_core::integration::text::trim;
-use health_lag::{Expected, FollowerReading, LagSource, Readings, SourceError, query_leader};
+use health_lag::{
+    Expected, FollowerReading, LagSource, Readings, Sample, SourceError, query_leader,
+};
 use tokio::time::sleep;
 
+use self::backlog::InitialBacklog;
 use self::state::StandbyState;
-use super::{leader, query, text, unexpected_answer};
+use super::{duration, leader, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// Adds the identity of the database system to the position of a primary. The start time, in
@@ -26,16 +31,19 @@ const IDENTITY_SQL: &str = concat!(
 
 const NOT_A_STANDBY: &str = "postgres is a primary where a standby is expected";
 
-/// The time in which a working standby applies a write.
+/// The time in which a working standby replays a commit.
 const APPLY_TIME: Duration = Duration::from_millis(250);
 
 /// A lag source for one standby. Use it to route reads, or to learn why a standby is behind.
 ///
 /// With its [primary](Self::primary) the lag is proven. Without it the lag is a lower bound: the
 /// age of what the standby has received and not applied, or the delay of the link. That delay
-/// compares the clocks of two servers. For a standby that is behind when polling starts, the age of
-/// its last replayed commit counts. That age includes the time for which the primary was idle after
-/// the commit.
+/// compares the clocks of two servers. A standby that has applied more than its upstream server has
+/// written is [ahead](health_lag::Condition::FollowerAhead), with or without a primary.
+///
+/// For a standby that is behind when polling starts, alerts count only the age that the servers
+/// prove. If its last replayed commit is old enough for a higher level, the lag is unknown: the
+/// check is degraded, and a critical check keeps a new node unready.
 ///
 /// A standby is not healthy while replay is paused, while it is not connected (even if it restores
 /// from an archive), or after a minute without a message from its primary. A remark says why replay
@@ -43,7 +51,8 @@ const APPLY_TIME: Duration = Duration::from_millis(250);
 ///
 /// A server that is a primary is accepted, and not monitored, only while the source's primary is
 /// that very server. So you can list every server as a standby, if the address of the primary
-/// follows a failover, as a list of all hosts does.
+/// follows a failover, as a list of all hosts does. The check is degraded if no other listed server
+/// is a standby.
 ///
 /// To route reads, use the address that the service reads from. It must name one server: behind a
 /// load balancer the source and a read may reach different standbys.
@@ -67,9 +76,8 @@ pub struct PostgresStandby {
     source: ConnectionSource,
     primary: Option<ConnectionSource>,
     silence: Duration,
-    /// The position of the leader in the first sample. From there on the monitor knows the age of
-    /// the log.
-    first_position: OnceLock<u64>,
+    /// `None` until the first sample.
+    backlog: Mutex<Option<InitialBacklog>>,
 }
 
 impl PostgresStandby {
@@ -83,7 +91,7 @@ impl PostgresStandby {
             name: trim(&name.into()).to_owned(),
             source: source.into(),
             primary: None,
-            first_position: OnceLock::new(),
+            backlog: Mutex::default(),
             silence: Duration::from_secs(60),
         }
     }
@@ -132,14 +140,10 @@ impl PostgresStandby {
         let state = StandbyState::read(replay, receiver, self.silence)?;
         let primary = self.query_primary(identity).await?;
         let primary = primary.as_ref().map(leader).transpose()?;
-        let sample = state.sample(primary).map(|sample| {
-            let end = sample.applied + sample.behind();
-            let first_position = *self.first_position.get_or_init(|| end);
-            let replay_age = state
-                .replay_age
-                .filter(|_| sample.applied < first_position.min(end));
-            sample.reported_lag(sample.reported_lag.max(replay_age))
-        });
+        let sample = match state.sample(primary) {
+            Ok(sample) => Ok(self.date_backlog(&state, sample).await),
+            Err(error) => Err(error),
+        };
 
         let mut reading =
             FollowerReading::new(&self.name, sample).detail("paused", state.is_paused);
@@ -149,6 +153,35 @@ impl PostgresStandby {
             Some((end, timeline)) => readings.leader(end, timeline),
             None => readings,
         })
+    }
+
+    /// Adds the bounds of the lag, while the standby lacks log from before the first poll.
+    async fn date_backlog(&self, state: &StandbyState<'_>, sample: Sample) -> Sample {
+        let by_standby = lock(&self.backlog)
+            .get_or_insert_with(|| InitialBacklog::new(state, &sample))
+            .observe(state, &sample);
+        let Some(by_standby) = by_standby else {
+            return sample;
+        };
+
+        let by_primary = self.query_replay_lag(sample.applied).await;
+        let max_lag = state.max_lag();
+        let min_lag = by_standby.max(by_primary.unwrap_or_default()).min(max_lag);
+        sample
+            .reported_lag(sample.reported_lag.max(Some(min_lag)))
+            .suspected_lag(max_lag)
+    }
+
+    /// The lag that the primary reports for the standbys at this position. It dates the backlog of
+    /// a standby that stands still while the primary writes. It is hidden without `pg_monitor`.
+    async fn query_replay_lag(&self, applied: u64) -> Option<Duration> {
+        let sql = format!(
+            "SELECT extract(epoch FROM min(replay_lag))::float8 \
+             FROM pg_catalog.pg_stat_replication WHERE replay_lsn - '0/0' = {applied}"
+        );
+        let rows = query(self.primary.as_ref()?, &sql, Target::Primary);
+        let rows = query_leader(&self.name, rows).await.ok()?;
+        duration(rows.first()?, 0).ok()?
     }
 
     /// The primary's row of [`IDENTITY_SQL`], if there is a primary.
@@ -194,11 +227,11 @@ impl LagSource for PostgresStandby {
     }
 
     async fn poll(&self) -> Result<Readings, SourceError> {
-        let is_first = self.first_position.get().is_none();
+        let is_first = lock(&self.backlog).is_none();
         let readings = self.read().await?;
         if is_first && readings.followers().iter().any(is_behind) {
-            // At the first write after an idle time the last commit is old, although the standby
-            // keeps up.
+            // By then the standby has usually caught up, or has replayed a commit that dates its
+            // backlog.
             sleep(APPLY_TIME).await;
             return self.read().await;
         }

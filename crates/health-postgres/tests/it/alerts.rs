@@ -188,7 +188,9 @@ async fn the_primary_may_be_listed_as_a_standby_of_itself_only() {
     let log = Log::default();
     let _captured = log.capture();
     let primary = start().await;
-    by_both(&primary, &primary).check_says("healthy").await;
+    by_both(&primary, &primary)
+        .check_says("degraded: b: its address leads to the primary")
+        .await;
     assert_eq!(log.lines_with("because it is the primary").len(), 1);
 
     let other = start().await;

@@ -1,20 +1,23 @@
 //! Situations that operators report, from real servers to the monitor's check.
 
+use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
-use health_core::CheckStatus::{self, Healthy, Unhealthy};
-use health_core::Health;
+use health_core::CheckStatus::{self, Degraded, Healthy, Unhealthy};
+use health_core::{CheckExt, Health, Probe};
 use health_lag::{
     AlertKind, Evidence, FollowerStatus, LagMonitor, LagOptions, LagSource, Level, Polling,
 };
 use health_postgres::ConnectionSource;
-use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby};
-use health_testkit::harness::{WAIT_LIMIT, eventually};
+use health_postgres::lag::{PostgresPrimary, PostgresSlots, PostgresStandby, write_position};
+use health_testkit::harness::{WAIT_LIMIT, eventually, run_command};
 use health_testkit::lag::Routed;
 use health_testkit::postgres::{admin, admin_address, end, start, start_standby};
 use health_testkit::proxy::Proxy;
 use health_testkit::server::{PASSWORD, Server};
-use tokio::time::{Instant, sleep};
+use rustix::process::Signal;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::lag::{
     STANDBY, delay_replay, primary_source, standby_source, start_streaming_standby,
@@ -56,6 +59,13 @@ impl Node {
         }
     }
 
+    /// Adds a source of the same leader.
+    fn and(self, source: impl LagSource) -> Self {
+        let poller = self.monitor.poll("db", source).interval(INTERVAL);
+        poller.start().unwrap();
+        self
+    }
+
     /// Waits for a result of the check.
     async fn reports(&self, status: CheckStatus, words: &str) {
         let deadline = Instant::now() + WAIT_LIMIT;
@@ -72,7 +82,7 @@ impl Node {
         }
     }
 
-    /// Waits for a status of the only follower.
+    /// Waits for a status of any follower.
     async fn until(&self, what: &str, expected: impl Fn(&FollowerStatus) -> bool) {
         eventually(what, || {
             Some(self.monitor.statuses()).filter(|all| !all.iter().any(&expected))
@@ -89,6 +99,37 @@ impl Node {
 fn pair(standby: &Server, primary: &Server) -> PostgresStandby {
     standby_source(standby)
         .primary(ConnectionSource::connect(&admin_address(primary.port)).unwrap())
+}
+
+/// Starts monitors of the standby alone until one finds a critical lag at its first poll. A record
+/// that the primary writes by itself can delay that.
+async fn assert_critical_at_first_poll(standby: &Server) {
+    let attempts = async {
+        loop {
+            let status = Node::start(standby_source(standby)).first_status().await;
+            if status.level == Level::Critical {
+                return status.evidence;
+            }
+        }
+    };
+    let evidence = timeout(WAIT_LIMIT, attempts).await.unwrap();
+    assert_eq!(evidence, Some(Evidence::Unprovable));
+}
+
+/// Whether a new node that serves from the follower is ready after the first poll.
+async fn is_ready_at_first_poll(source: impl LagSource, options: LagOptions) -> bool {
+    let health = Health::new();
+    let short = LagOptions::new().warning(CRITICAL / 2).critical(CRITICAL);
+    let monitor = LagMonitor::with_check(&health, options.or(short), CheckExt::critical).unwrap();
+    let mut polls = monitor.poll("db", source).start().unwrap();
+    health.start().unwrap();
+
+    polls.next().await;
+    // The first call may join a run that began before the poll had ended.
+    for _ in 0..2 {
+        health.run_now("lag").await.unwrap();
+    }
+    health.verdict(Probe::Ready).passing
 }
 
 /// Limits for one follower that no lag in a test reaches.
@@ -183,11 +224,12 @@ async fn paused_replay_is_named_and_an_old_lag_is_critical_at_the_first_poll() {
     let alone = standby_source(&standby);
     alone.poll().await.unwrap();
 
+    // The idle time before a write does not count as lag.
+    sleep(CRITICAL).await;
+    let paused = Instant::now();
     run(&on_standby, "SELECT pg_wal_replay_pause()").await;
     node.reports(Unhealthy, "replay is paused").await;
 
-    // The idle time before a write does not count as lag.
-    sleep(CRITICAL).await;
     let before = Instant::now();
     write(&on_primary, 1).await;
     node.until("the write", |status| {
@@ -196,23 +238,43 @@ async fn paused_replay_is_named_and_an_old_lag_is_critical_at_the_first_poll() {
     .await;
     let sample = alone.poll().await.unwrap().followers()[0].sample.clone();
     assert!(sample.unwrap().reported_lag <= Some(before.elapsed()));
+    for node in [
+        Node::start(primary_source(&primary)),
+        Node::start(pair(&standby, &primary)),
+        Node::start(standby_source(&standby)),
+    ] {
+        let status = node.first_status().await;
+        assert!(status.lag_duration() <= Some(paused.elapsed()), "{status}");
+    }
 
     wait_until_true(
         &on_primary,
         "SELECT count(*) = 1 FROM pg_stat_replication WHERE replay_lag > '1s'",
     )
     .await;
-    for (node, evidence) in [
-        (Node::start(primary_source(&primary)), Evidence::Reported),
-        (Node::start(pair(&standby, &primary)), Evidence::Reported),
-        (Node::start(standby_source(&standby)), Evidence::Unprovable),
+    assert_critical_at_first_poll(&standby).await;
+    write(&on_primary, 1).await;
+    for node in [
+        Node::start(primary_source(&primary)),
+        Node::start(pair(&standby, &primary)),
     ] {
         let status = node.first_status().await;
         assert_eq!(
             (status.level, status.evidence),
-            (Level::Critical, Some(evidence))
+            (Level::Critical, Some(Evidence::Reported))
         );
     }
+
+    // Behind a busy primary, the commits that the standby replays show its lag.
+    delay_replay(&standby, "2s").await;
+    run(&on_standby, "SELECT pg_wal_replay_resume()").await;
+    let writes = async {
+        loop {
+            write(&on_primary, 1).await;
+            sleep(INTERVAL).await;
+        }
+    };
+    tokio::select! { () = writes => {}, () = assert_critical_at_first_poll(&standby) => {} }
 
     end(standby);
     end(primary);
@@ -247,6 +309,15 @@ async fn a_delayed_standby_is_healthy_within_its_limits_and_a_blocked_one_says_w
     strict.reports(Unhealthy, "replay is delayed").await;
     for node in [early, with_limits()] {
         node.reports(Healthy, "replay is delayed").await;
+    }
+
+    // The newest log is young, and no commit is replayed, so the standby cannot date its backlog.
+    for (options, is_ready) in [(LagOptions::new(), false), (lenient(STANDBY, None), true)] {
+        for source in [pair(&standby, &primary), standby_source(&standby)] {
+            write(&on_primary, 1).await;
+            let actual = is_ready_at_first_poll(source, options.clone()).await;
+            assert_eq!(actual, is_ready);
+        }
     }
 
     end(standby);
@@ -403,6 +474,7 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
 #[tokio::test]
 async fn a_standby_counts_as_promoted_only_if_it_is_the_primary_of_its_source() {
     const FAULT: &str = "where a standby is expected";
+    const NO_REPLICA: &str = "walreceiver: its address leads to the primary";
     let primary = start().await;
     let standby = start_streaming_standby(&primary).await;
     let hosts = format!(
@@ -419,9 +491,10 @@ async fn a_standby_counts_as_promoted_only_if_it_is_the_primary_of_its_source() 
         node.reports(Healthy, "caught up").await;
     }
 
-    Node::start(pair(&primary, &primary))
-        .reports(Healthy, "no followers")
-        .await;
+    let only = Node::start(pair(&primary, &primary));
+    only.reports(Degraded, NO_REPLICA).await;
+    let other = PostgresStandby::connect("other", &admin_address(standby.port)).unwrap();
+    only.and(other).reports(Healthy, "other: ").await;
 
     // Both servers take writes.
     run(&admin(standby.port).await, "SELECT pg_promote()").await;
@@ -432,7 +505,7 @@ async fn a_standby_counts_as_promoted_only_if_it_is_the_primary_of_its_source() 
     let new_fixed = pair(&standby, &primary);
     end(primary);
     for node in [old, with_hosts()] {
-        node.reports(Healthy, "no followers").await;
+        node.reports(Degraded, NO_REPLICA).await;
     }
     for node in [
         old_fixed,
@@ -442,6 +515,109 @@ async fn a_standby_counts_as_promoted_only_if_it_is_the_primary_of_its_source() 
         node.reports(Unhealthy, FAULT).await;
     }
     end(standby);
+}
+
+#[tokio::test]
+async fn a_standby_is_ahead_of_a_restored_primary_but_not_after_replay_from_an_archive() {
+    let mut primary = start().await;
+    let standby = start_streaming_standby(&primary).await;
+    let (on_primary, on_standby) = (admin(primary.port).await, admin(standby.port).await);
+    set(&on_standby, "wal_retrieve_retry_interval", "100ms").await;
+    let data = primary.directory().join("data");
+    let backup = primary.directory().join("backup");
+    let port = primary.port;
+    let wait_for_write = async |node: &Node, limit| {
+        let source = ConnectionSource::connect(&admin_address(port)).unwrap();
+        let position = write_position(source).await.unwrap();
+        let follower = node.monitor.follower(STANDBY).unwrap();
+        follower.wait_for(position, limit).await
+    };
+    let patient = || {
+        let options = LagOptions::new().silence(WAIT_LIMIT).stalled(WAIT_LIMIT);
+        Node::with(standby_source(&standby), options)
+    };
+    let node = patient();
+    node.reports(Healthy, "unproven").await;
+
+    // The standby reconnects at the start of a file, so the idle primary sends nothing.
+    set(&on_standby, "primary_conninfo", "").await;
+    let has_left = "SELECT count(*) = 0 FROM pg_stat_wal_receiver";
+    wait_until_true(&on_standby, has_left).await;
+    write(&on_primary, 1).await;
+    let switch = "SELECT pg_switch_wal()::text";
+    let end_of_file: String = on_primary.query_one(switch, &[]).await.unwrap().get(0);
+    let restore = format!("cp {}/pg_wal/%f %p", data.display());
+    set(&on_standby, "restore_command", &restore).await;
+    let has_restored = format!("SELECT pg_last_wal_replay_lsn() >= '{end_of_file}'");
+    wait_until_true(&on_standby, &has_restored).await;
+    set(&on_standby, "restore_command", "").await;
+    follow(&standby, port, STANDBY).await;
+    node.reports(Healthy, "unproven").await;
+    let alerts = node.monitor.alerts();
+    let mut kinds = alerts.iter().map(|alert| alert.kind);
+    assert!(kinds.all(|kind| kind != AlertKind::FollowerAhead));
+    write(&on_primary, 1).await;
+    wait_for_write(&node, WAIT_LIMIT).await.unwrap();
+
+    primary.stop(Signal::INT);
+    run_command(Command::new("cp").arg("-a").arg(&data).arg(&backup));
+    primary.restart();
+    write(&admin(port).await, 2_000).await;
+    let old = patient();
+    old.reports(Healthy, "unproven").await;
+    wait_for_write(&old, WAIT_LIMIT).await.unwrap();
+
+    primary.stop(Signal::INT);
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(&backup, &data).unwrap();
+    primary.restart();
+    write(&admin(port).await, 1).await;
+    for node in [old, patient(), Node::start(pair(&standby, &primary))] {
+        node.reports(Unhealthy, "ahead of its leader").await;
+        assert!(wait_for_write(&node, INTERVAL).await.is_err());
+    }
+
+    end(standby);
+    end(primary);
+}
+
+#[tokio::test]
+async fn a_standby_and_its_slot_of_the_same_name_are_two_followers() {
+    let primary = start().await;
+    let standby = start_streaming_standby(&primary).await;
+    let (on_primary, on_standby) = (admin(primary.port).await, admin(standby.port).await);
+    let slot = format!("SELECT pg_create_physical_replication_slot('{STANDBY}', true)");
+    run(&on_primary, &slot).await;
+    set(&on_standby, "primary_slot_name", STANDBY).await;
+    wait_until_true(&on_primary, "SELECT active FROM pg_replication_slots").await;
+    write(&on_primary, 1).await;
+
+    let slots = || PostgresSlots::connect(&admin_address(primary.port), 1).unwrap();
+    let by_primary = Node::start(primary_source(&primary)).and(slots());
+    let by_standby = Node::start(slots()).and(pair(&standby, &primary));
+    for node in [&by_primary, &by_standby] {
+        node.reports(Healthy, STANDBY).await;
+    }
+
+    // The slot keeps advancing, because the standby still receives the log.
+    run(&on_standby, "SELECT pg_wal_replay_pause()").await;
+    let is_paused = "SELECT pg_get_wal_replay_pause_state() = 'paused'";
+    wait_until_true(&on_standby, is_paused).await;
+    write(&on_primary, 1).await;
+    for (node, slot) in [(by_primary, "walreceiver:2"), (by_standby, "walreceiver:1")] {
+        eventually("a critical standby beside a current slot", || {
+            let statuses = node.monitor.statuses();
+            let levels = statuses
+                .iter()
+                .map(|status| (&*status.follower, status.level));
+            let is_expected = levels.eq([(STANDBY, Level::Critical), (slot, Level::Normal)]);
+            (!is_expected).then_some(statuses)
+        })
+        .await;
+    }
+
+    end(standby);
+    end(primary);
 }
 
 #[tokio::test]

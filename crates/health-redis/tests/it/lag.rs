@@ -218,6 +218,9 @@ async fn a_failover_begins_another_epoch() {
         source.unknown("is a primary where a replica").await;
     }
     by_both(&replica, &replica).promoted().await;
+    Pager::start(RedisReplica::new("b", client(&replica)).primary(client(&replica)))
+        .check_says("degraded: b: its address leads to the primary")
+        .await;
     let second = start_replica(&replica);
     load(&mut on_replica, 1_000).await;
     let after = by_primary(&replica, &second).caught_up().await;
