@@ -2,14 +2,17 @@
 
 use std::collections::HashMap;
 
-use health_checks::server::{Assessment, ErrorKind, ServerError};
+use health_checks::server::{Assessment, DatabaseRole, ErrorKind, ServerError};
 use health_core::Status;
 use redis::{InfoDict, cmd};
 
 use crate::connection::ConnectionSource;
+use crate::refusals::{Refusal, Sample, error_count};
 
 /// The number of hash slots of every cluster.
 const SLOTS: u64 = 16_384;
+/// A value of 1 MB can take this much memory while it arrives.
+const ROOM_FOR_A_VALUE: u64 = 4 << 20;
 
 /// The status responses of a server. A response that the server refused is empty.
 pub(crate) struct Availability {
@@ -44,18 +47,38 @@ impl Availability {
         })
     }
 
-    /// The most severe problem. A primary that serves only reads is degraded, unless
-    /// `needs_writes`.
-    pub(crate) fn problem(&self, needs_writes: bool) -> Option<Assessment> {
+    pub(crate) fn sample(&self) -> Sample {
+        Sample {
+            run_id: self.info.get("run_id"),
+            out_of_memory_errors: error_count(&self.info, "OOM"),
+            read_only_errors: error_count(&self.info, "READONLY"),
+            is_replica: has(&self.info, "role", "slave"),
+            lacks_room: self.is_nearly_full() && !self.policy().starts_with("allkeys"),
+            can_evict: self.can_evict(),
+        }
+    }
+
+    /// The most severe problem, given the `expected` role and the `recent` refusal of writes. A
+    /// server that serves only reads is degraded, unless a primary is expected.
+    pub(crate) fn problem(
+        &self,
+        expected: Option<DatabaseRole>,
+        recent: Option<Refusal>,
+    ) -> Option<Assessment> {
         let (status, text) = if has(&self.cluster, "cluster_state", "fail") {
             (Status::Unhealthy, "cluster is down (CLUSTERDOWN)")
-        } else if let Some(reason) = self.write_refusal() {
-            let status = if needs_writes {
+        } else if let Some(reason) = self.write_refusal(recent) {
+            let status = if expected == Some(DatabaseRole::Primary) {
                 Status::Unhealthy
             } else {
                 Status::Degraded
             };
             return Some((status, format!("redis does not accept writes: {reason}")));
+        } else if expected.is_none() && recent == Some(Refusal::ReadOnly) {
+            (
+                Status::Degraded,
+                "is a replica, and refuses the writes that clients send to it (READONLY)",
+            )
         } else if self.has_unserved_slots() {
             (Status::Degraded, "cluster serves only some keys")
         } else if has(&self.info, "master_link_status", "down") {
@@ -77,13 +100,15 @@ impl Availability {
     }
 
     /// Why a primary refuses writes.
-    fn write_refusal(&self) -> Option<&'static str> {
+    fn write_refusal(&self, recent: Option<Refusal>) -> Option<&'static str> {
         // The field exists only if the minimum is at least 1.
         let replicas = self.info.get::<u64>("min_slaves_good_slaves");
         if !has(&self.info, "role", "master") {
             None
         } else if replicas.is_some_and(|replicas| replicas < self.min_replicas.unwrap_or(1)) {
             Some("it has fewer working replicas than min-replicas-to-write")
+        } else if recent == Some(Refusal::OutOfMemory) {
+            Some("it has reached maxmemory and cannot evict (OOM)")
         } else if self.is_over_maxmemory() && !self.can_evict() {
             Some("it is over maxmemory and cannot evict")
         } else if has(&self.info, "master_failover_state", "waiting-for-sync") {
@@ -93,15 +118,31 @@ impl Availability {
         }
     }
 
-    fn is_over_maxmemory(&self) -> bool {
-        let limit: u64 = self.info.get("maxmemory").unwrap_or(0);
+    /// The memory that counts towards `maxmemory`, and that limit. `None` without a limit.
+    fn memory(&self) -> Option<(u64, u64)> {
+        let limit: u64 = self.info.get("maxmemory").filter(|limit| *limit > 0)?;
         let used: u64 = self.info.get("used_memory").unwrap_or(0);
         let exempt: u64 = self.info.get("mem_not_counted_for_evict").unwrap_or(0);
-        limit > 0 && used.saturating_sub(exempt) > limit
+        Some((used.saturating_sub(exempt), limit))
+    }
+
+    fn is_over_maxmemory(&self) -> bool {
+        self.memory().is_some_and(|(used, limit)| used > limit)
+    }
+
+    /// A server with more room refuses only oversized values.
+    fn is_nearly_full(&self) -> bool {
+        self.memory().is_some_and(|(used, limit)| {
+            limit.saturating_sub(used) <= ROOM_FOR_A_VALUE.clamp(limit / 10, limit / 2)
+        })
+    }
+
+    fn policy(&self) -> String {
+        self.info.get("maxmemory_policy").unwrap_or_default()
     }
 
     fn can_evict(&self) -> bool {
-        let policy: String = self.info.get("maxmemory_policy").unwrap_or_default();
+        let policy = self.policy();
         if !policy.starts_with("volatile") {
             return policy != "noeviction";
         }
@@ -137,6 +178,15 @@ pub(crate) fn unless_refused<T>(
 mod tests {
     use super::*;
 
+    fn availability(fields: &str) -> Availability {
+        let info = InfoDict::new(&fields.replace(' ', "\r\n"));
+        Availability {
+            cluster: info.clone(),
+            info,
+            min_replicas: None,
+        }
+    }
+
     #[test]
     fn problems_by_status_fields() {
         const FULL: &str = "role:master maxmemory:10 used_memory:11 maxmemory_policy";
@@ -170,14 +220,30 @@ mod tests {
                 None,
             ),
         ] {
-            let info = InfoDict::new(&fields.replace("FULL", FULL).replace(' ', "\r\n"));
-            let availability = Availability {
-                cluster: info.clone(),
-                info,
-                min_replicas: None,
-            };
-            let status = availability.problem(false).map(|(status, _)| status);
-            assert_eq!(status, expected, "{fields}");
+            let problem = availability(&fields.replace("FULL", FULL)).problem(None, None);
+            assert_eq!(problem.map(|(status, _)| status), expected, "{fields}");
+        }
+    }
+
+    #[test]
+    fn a_server_lacks_room_close_to_its_limit() {
+        for (used_mib, limit_mib, policy, expected) in [
+            (900, 1000, "noeviction", true),
+            (899, 1000, "noeviction", false),
+            (16, 20, "volatile-lru", true),
+            (15, 20, "noeviction", false),
+            (2, 4, "noeviction", true),
+            (1, 4, "noeviction", false),
+            (20, 20, "allkeys-lru", false),
+            (20, 0, "noeviction", false),
+        ] {
+            let fields = format!(
+                "used_memory:{} maxmemory:{} maxmemory_policy:{policy}",
+                used_mib << 20,
+                limit_mib << 20
+            );
+            let sample = availability(&fields).sample();
+            assert_eq!(sample.lacks_room, expected, "{fields}");
         }
     }
 }

@@ -34,6 +34,7 @@ pub mod lag;
 #[cfg(feature = "deadpool")]
 mod pool;
 mod pub_sub;
+mod refusals;
 
 pub use check::RedisCheck;
 pub use connection::ConnectionSource;

@@ -22,7 +22,7 @@ pub(crate) async fn run(server: &Server, command: &str) {
     execute::<()>(&mut connection(server).await, command).await;
 }
 
-async fn with_acl(server: &Server, rules: &str) -> RedisCheck {
+pub(crate) async fn with_acl(server: &Server, rules: &str) -> RedisCheck {
     run(
         server,
         &format!("ACL SETUSER narrow reset on >right {rules}"),

@@ -20,6 +20,7 @@ mod connection;
 mod failover;
 mod input;
 mod lag;
+mod refusals;
 mod tls;
 mod traffic;
 mod warnings;
