@@ -75,9 +75,7 @@ pub(crate) fn pool_error(error: deadpool_redis::PoolError, has_connections: bool
     use deadpool_redis::{PoolError, TimeoutType};
 
     let kind = match error {
-        PoolError::Backend(error) if has_connections => {
-            return extra_login_error(server_error(error));
-        }
+        PoolError::Backend(error) if has_connections => return pool_login_error(error),
         PoolError::Backend(error) => return server_error(error),
         PoolError::Closed => ErrorKind::PoolClosed,
         PoolError::Timeout(TimeoutType::Wait) => ErrorKind::TimedOut(Stage::Pool),
@@ -85,6 +83,18 @@ pub(crate) fn pool_error(error: deadpool_redis::PoolError, has_connections: bool
         _ => ErrorKind::Pool,
     };
     ServerError::new(kind).with_error(error)
+}
+
+/// Converts the error of a new connection beside a pool whose connections are in use. Nothing shows
+/// whether those still work.
+#[cfg(feature = "deadpool")]
+pub(crate) fn pool_login_error(error: RedisError) -> ServerError {
+    match server_error(error) {
+        error if *error.kind() == ErrorKind::Ended => extra_login_error(error).described_as(
+            "closes new connections: it is at maxclients, or it is down behind a proxy",
+        ),
+        error => error,
+    }
 }
 
 /// Converts the error of a new connection to a server to which other connections are open.

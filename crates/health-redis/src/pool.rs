@@ -7,7 +7,7 @@ use deadpool::managed::Manager as _;
 use deadpool_redis::Connection;
 use health_checks::server::{self, Login, Pool, ServerError, Stage, with_connection, within};
 
-use crate::error::{extra_login_error, pool_error, server_error};
+use crate::error::{pool_error, pool_login_error, server_error};
 
 #[derive(Clone)]
 pub(crate) struct SharedPool(pub(crate) deadpool_redis::Pool);
@@ -48,10 +48,9 @@ impl Pool for SharedPool {
     fn login(&self) -> Option<Login> {
         let pool = self.0.clone();
         Some(Box::pin(async move {
-            let convert = |error| extra_login_error(server_error(error));
-            let mut connection = pool.manager().create().await.map_err(convert)?;
+            let mut connection = pool.manager().create().await.map_err(pool_login_error)?;
             let response = redis::cmd("PING").exec_async(&mut connection).await;
-            response.map_err(convert)
+            response.map_err(pool_login_error)
         }))
     }
 }
