@@ -1,8 +1,9 @@
 //! The check of a database file.
 
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use health_checks::server::{
@@ -14,11 +15,14 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection, Error, query_scalar};
 
 use crate::NAME;
-use crate::error::{is_busy, sqlite_error};
+use crate::error::{is_busy, is_hot_journal, sqlite_error};
 use crate::path::trim;
+use crate::writer::{Access, file_size, wait_for_access};
 
 /// The longest that a run waits for the lock of another connection.
 const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
+/// A read without a lock can fail because of a commit at the same moment, so it is repeated.
+const MAX_UNLOCKED_READS: usize = 10;
 
 /// Checks that a database file can be opened and read. Optionally it also checks that the file is
 /// not damaged.
@@ -27,6 +31,7 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// |---|---|
 /// | is missing, cannot be read, or is not a database | unhealthy |
 /// | is locked against readers, as during an import without WAL | degraded; unhealthy after [a minute](Self::progress_timeout) |
+/// | has a hot journal from a crash, which the service rolls back when it next reads | degraded |
 /// | has 0 bytes, which SQLite reads as a database without tables | degraded |
 ///
 /// Each run opens the file again, so it notices a file that was deleted. It does not notice that
@@ -36,8 +41,10 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// It becomes unhealthy after 3 failures, and recovers after 2 successes. Its detail is
 /// `latency_ms`.
 ///
-/// **Use WAL and a busy timeout in the service.** Without them the check's reads can fail a write,
-/// and after a crash in a large transaction the check fails until the service has read the file.
+/// Without WAL, a read lock would fail the commit of a writer that has no busy timeout. So the
+/// check reads without a lock, and takes one only to confirm an error or a journal that seems
+/// abandoned. It finds a writer's lock in `/proc/locks`. Outside Linux, or if the writer is in
+/// another container, it notices a lock only if the writer has a journal on disk.
 ///
 /// The check only reads, because taking the write lock would make the service's transactions fail.
 /// So it does not notice a stuck writer in WAL mode, where writers do not block readers. To check
@@ -65,7 +72,7 @@ const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 #[must_use = "a check does nothing until it is registered"]
 pub struct SqliteCheck {
     file: DatabaseFile,
-    in_flight: InFlight<Result<FileState, ServerError>>,
+    in_flight: InFlight<Result<Examination, ServerError>>,
     progress: Mutex<Progress>,
 }
 
@@ -75,12 +82,16 @@ struct DatabaseFile {
     quick_check: bool,
 }
 
+/// The state of the file, and the latency of a read that has succeeded, in milliseconds.
+type Examination = (FileState, Option<f64>);
+
 /// What a read has found.
 #[derive(Debug)]
 enum FileState {
     Readable,
     Empty,
     Locked,
+    HotJournal,
     /// The first problem that `quick_check` has found.
     Damaged(String),
 }
@@ -112,8 +123,8 @@ impl SqliteCheck {
     }
 
     /// Makes each run search for damage with [`PRAGMA quick_check`]. That reads the whole file, so
-    /// use a separate check that runs rarely and has a long timeout. Use WAL too, or the run blocks
-    /// all writes.
+    /// use a separate check that runs rarely and has a long timeout. Use WAL too: without it, a search
+    /// that the service's writes keep disturbing is repeated with a lock, which blocks all writes.
     ///
     /// [`PRAGMA quick_check`]: https://www.sqlite.org/pragma.html#pragma_quick_check
     pub fn enable_quick_check(mut self) -> Self {
@@ -129,6 +140,9 @@ impl SqliteCheck {
             FileState::Readable => Outcome::healthy().with_message("sqlite is readable"),
             FileState::Empty => Outcome::degraded("the file of the sqlite database has 0 bytes"),
             FileState::Locked => self.locked(),
+            FileState::HotJournal => Outcome::degraded(
+                "the sqlite database has a hot journal, which the service's next read rolls back",
+            ),
             FileState::Damaged(damage) => {
                 let error = ServerError::new(ErrorKind::Specific("found damage in the file"));
                 error.quoting(damage).outcome(NAME)
@@ -163,11 +177,9 @@ impl Check for SqliteCheck {
             // While the disk hangs, each run would occupy another thread.
             self.in_flight.wait().await;
             let file = self.file.clone();
-            // A lock that is held too long is then reported as a lock, and not as a timeout.
-            let busy_timeout =
-                (cx.deadline().saturating_duration_since(server::now()) / 2).min(MAX_BUSY_TIMEOUT);
-            let run = Box::pin(async move { file.examine(busy_timeout).await });
-            timed(self.in_flight.run(run)).await
+            let deadline = cx.deadline();
+            let run = Box::pin(async move { file.examine(deadline).await });
+            self.in_flight.run(run).await
         };
         let examined = within(server::deadline(cx), Stage::Query, run).await;
         let examined = examined.flatten();
@@ -177,8 +189,9 @@ impl Check for SqliteCheck {
             _ => lock(&self.progress).record_response(),
         }
         match examined {
-            Ok((state @ FileState::Locked, _)) => self.outcome(state),
-            Ok((state, latency_ms)) => self.outcome(state).detail("latency_ms", latency_ms),
+            Ok((state, latency_ms)) => self
+                .outcome(state)
+                .detail_if_known("latency_ms", latency_ms),
             Err(error) => error.outcome(NAME),
         }
     }
@@ -196,20 +209,49 @@ impl Check for SqliteCheck {
 }
 
 impl DatabaseFile {
-    async fn examine(&self, busy_timeout: Duration) -> Result<FileState, ServerError> {
-        match self.read(busy_timeout).await {
-            Err(error) if is_busy(&error) => Ok(FileState::Locked),
-            result => result.map_err(sqlite_error),
+    /// Reads the file without a lock if possible. Only a read with a lock can find a fault.
+    async fn examine(&self, deadline: Instant) -> Result<Examination, ServerError> {
+        let waits_until = server::now() + busy_timeout(deadline);
+        let mut sizes = HashSet::new();
+        for _ in 0..MAX_UNLOCKED_READS {
+            let access = wait_for_access(&self.path, waits_until).await;
+            match access.map_err(|error| ServerError::new(ErrorKind::Other).quoting(error))? {
+                Access::WithoutLock => {}
+                Access::WithLock => break,
+                Access::Denied => return Ok((FileState::Locked, None)),
+            }
+
+            // Unlike the `unix-none` VFS, `immutable` keeps the process's locks when it closes.
+            let mut unlocked = SqliteConnectOptions::new().immutable(true);
+            if sizes.len() > 1 && !self.quick_check {
+                // SQLite takes an immutable file that has grown since it was opened for a truncated
+                // one. This pragma skips that test, and the connection stays read-only.
+                unlocked = unlocked.pragma("writable_schema", "ON");
+            }
+            match timed(self.read(unlocked)).await {
+                Ok((state @ (FileState::Readable | FileState::Empty), latency_ms)) => {
+                    return Ok((state, Some(latency_ms)));
+                }
+                _ if self.quick_check && server::now() >= waits_until => break,
+                _ => sizes.extend(file_size(&self.path).await),
+            }
+        }
+
+        let locking = SqliteConnectOptions::new().busy_timeout(busy_timeout(deadline));
+        match timed(self.read(locking)).await {
+            Ok((state, latency_ms)) => Ok((state, Some(latency_ms))),
+            Err(error) if is_busy(&error) => Ok((FileState::Locked, None)),
+            Err(error) if is_hot_journal(&error) => Ok((FileState::HotJournal, None)),
+            Err(error) => Err(sqlite_error(error)),
         }
     }
 
     /// Only SQLite may open the file: closing any other descriptor of it would release all locks of
     /// the process.
-    async fn read(&self, busy_timeout: Duration) -> Result<FileState, Error> {
-        let options = SqliteConnectOptions::new()
+    async fn read(&self, options: SqliteConnectOptions) -> Result<FileState, Error> {
+        let options = options
             .filename(&self.path)
             .read_only(true)
-            .busy_timeout(busy_timeout)
             .disable_statement_logging();
         let trimmed = trim(&self.path);
         let mut connection = match options.connect().await {
@@ -234,4 +276,10 @@ impl DatabaseFile {
         connection.close().await?;
         Ok(state)
     }
+}
+
+/// How long a step may wait for a lock, so that a lock that is held too long is reported as a lock,
+/// and not as a timeout.
+fn busy_timeout(deadline: Instant) -> Duration {
+    (deadline.saturating_duration_since(server::now()) / 2).min(MAX_BUSY_TIMEOUT)
 }

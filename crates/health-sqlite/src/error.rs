@@ -18,6 +18,12 @@ pub(crate) fn is_busy(error: &Error) -> bool {
     matches!(code(error), Some(5 | 6))
 }
 
+/// Whether a crashed transaction must be rolled back, which a read-only connection cannot do.
+pub(crate) fn is_hot_journal(error: &Error) -> bool {
+    const READONLY_ROLLBACK: u32 = 776;
+    extended_code(error) == Some(READONLY_ROLLBACK)
+}
+
 /// Whether the error lasts until an operator acts: a wrong schema, a full disk, or a file that is
 /// read-only, damaged or missing.
 #[cfg(feature = "cluster")]
@@ -34,6 +40,9 @@ pub(crate) fn is_missing_table(error: &Error) -> bool {
 
 /// The [primary result code](https://www.sqlite.org/rescode.html), which is the low byte.
 fn code(error: &Error) -> Option<u32> {
-    let code: u32 = error.as_database_error()?.code()?.parse().ok()?;
-    Some(code & 0xff)
+    Some(extended_code(error)? & 0xff)
+}
+
+fn extended_code(error: &Error) -> Option<u32> {
+    error.as_database_error()?.code()?.parse().ok()
 }

@@ -24,9 +24,11 @@ mod check;
 mod error;
 #[cfg(feature = "cluster")]
 mod file_system;
+mod locks;
 mod path;
 #[cfg(feature = "cluster")]
 mod store;
+mod writer;
 
 pub use check::SqliteCheck;
 #[cfg(feature = "cluster")]

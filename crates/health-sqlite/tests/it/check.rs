@@ -10,7 +10,7 @@ use health_core::{Check, CheckContext, CheckExt, CheckState, CheckStatus, Health
 use health_sqlite::SqliteCheck;
 use health_testkit::conformance;
 use health_testkit::harness::{
-    Monitored, alone_with_mounts, block_on, pass, result, run_command, until,
+    Monitored, WAIT_LIMIT, alone_with_mounts, block_on, pass, result, run_command, until,
 };
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{ConnectOptions, Connection, raw_sql};
@@ -86,11 +86,7 @@ async fn a_lock_is_degraded_until_it_has_lasted_for_a_minute() {
     let path = directory.path().join("shop.db");
     let mut service = database(&path).await;
     let check = SqliteCheck::new(&path);
-    let run = async || {
-        let cx = CheckContext::for_test(Duration::from_secs(2));
-        let outcome = check.check(&cx).await;
-        (outcome.status(), outcome.message().to_owned())
-    };
+    let run = async || run(&check, Duration::from_secs(2)).await;
     let locked = (Status::Degraded, "the sqlite database is locked".into());
     let stuck = "the sqlite database has been locked for 60 s";
 
@@ -112,6 +108,112 @@ async fn a_lock_is_degraded_until_it_has_lasted_for_a_minute() {
         import.commit().await.unwrap();
         assert_eq!(run().await.0, Status::Healthy);
     }
+}
+
+async fn execute(connection: &mut SqliteConnection, sql: &'static str) {
+    raw_sql(sql).execute(connection).await.unwrap();
+}
+
+async fn run(check: &SqliteCheck, timeout: Duration) -> (Status, String) {
+    let outcome = check.check(&CheckContext::for_test(timeout)).await;
+    (outcome.status(), outcome.message().to_owned())
+}
+
+#[tokio::test]
+async fn runs_fail_no_write_of_a_service_without_a_busy_timeout() {
+    for settings in [
+        "PRAGMA journal_mode = DELETE; PRAGMA synchronous = FULL",
+        "PRAGMA journal_mode = DELETE; PRAGMA synchronous = OFF",
+        "PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = OFF",
+        "PRAGMA journal_mode = PERSIST; PRAGMA synchronous = OFF",
+        "PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF",
+    ] {
+        let directory = TempDir::new().unwrap();
+        let path = directory.path().join("shop?100%.db");
+        let mut service = database(&path).await;
+        execute(&mut service, "PRAGMA busy_timeout = 0").await;
+        execute(&mut service, settings).await;
+
+        let writes = async {
+            loop {
+                // The file grows, which a reader without a lock can mistake for damage.
+                let insert = raw_sql("INSERT INTO orders (text) VALUES (zeroblob(2000))");
+                if let Err(error) = insert.execute(&mut service).await {
+                    break error;
+                }
+            }
+        };
+        let runs = async {
+            let check = SqliteCheck::new(&path);
+            for _ in 0..15 {
+                let (status, message) = run(&check, WAIT_LIMIT).await;
+                assert_eq!(status, Status::Healthy, "{settings}: {message}");
+            }
+        };
+        tokio::select! {
+            error = writes => panic!("{settings}: {error}"),
+            () = runs => {}
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_import_is_a_lock_and_its_crash_only_degrades() {
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("shop.db");
+    let mut service = database(&path).await;
+    let check = SqliteCheck::new(&path);
+
+    // The transaction has a journal, but locks out no reader until it outgrows the cache.
+    execute(
+        &mut service,
+        "PRAGMA synchronous = OFF; PRAGMA cache_size = 5",
+    )
+    .await;
+    execute(&mut service, "BEGIN; DELETE FROM orders WHERE id = 1").await;
+    assert_eq!(run(&check, WAIT_LIMIT).await.0, Status::Healthy);
+    execute(&mut service, "UPDATE orders SET text = 'imported'").await;
+    let locked = (Status::Degraded, "the sqlite database is locked".into());
+    assert_eq!(run(&check, TIMEOUT).await, locked);
+
+    // The copies are what a crash leaves behind. The journal lies beside the target of a link.
+    let crashed = directory.path().join("crashed.db");
+    let journal = crashed.with_extension("db-journal");
+    std::fs::copy(&path, &crashed).unwrap();
+    std::fs::copy(path.with_extension("db-journal"), &journal).unwrap();
+    let link = directory.path().join("link.db");
+    std::os::unix::fs::symlink(&crashed, &link).unwrap();
+    let contents = || [&crashed, &journal].map(|file| std::fs::read(file).unwrap());
+    let before = contents();
+
+    let check = SqliteCheck::new(&link).enable_quick_check();
+    let (status, message) = run(&check, TIMEOUT).await;
+    assert_eq!(status, Status::Degraded, "{message}");
+    assert!(message.contains("hot journal"), "{message}");
+    assert!(contents() == before, "the check has changed a file");
+
+    let restarted = SqliteConnectOptions::new().filename(&crashed);
+    let mut restarted = restarted.connect().await.unwrap();
+    execute(&mut restarted, "SELECT count(*) FROM orders").await;
+    assert_eq!(run(&check, WAIT_LIMIT).await.0, Status::Healthy);
+}
+
+#[tokio::test]
+async fn a_database_with_wal_is_read_with_its_log() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("shop.db");
+    let mut service = database(&path).await;
+    let check = SqliteCheck::new(&path);
+
+    execute(&mut service, "PRAGMA journal_mode = WAL; BEGIN EXCLUSIVE").await;
+    assert_eq!(run(&check, WAIT_LIMIT).await.0, Status::Healthy);
+
+    let damage = "PRAGMA writable_schema = ON; UPDATE sqlite_master SET sql = 'damage'; COMMIT";
+    execute(&mut service, damage).await;
+    let (status, message) = run(&check, WAIT_LIMIT).await;
+    assert_eq!(status, Status::Unhealthy, "{message}");
+    assert!(message.contains("malformed"), "{message}");
 }
 
 /// Closing any descriptor of the file would release the locks of the whole process.
@@ -157,6 +259,9 @@ async fn a_file_in_every_state() {
     file.write_all(&[0xff; 4096]).unwrap();
     assert_state(&*result(SqliteCheck::new(&path)).await, true, "readable");
     assert_state(&*monitored.run_now().await, false, "found damage");
+
+    file.set_len(2 * 4096).unwrap();
+    assert_state(&*result(SqliteCheck::new(&path)).await, false, "malformed");
 
     std::fs::write(&path, "a note, and no database, but long enough").unwrap();
     assert_state(&*monitored.run_now().await, false, "file is not a database");
