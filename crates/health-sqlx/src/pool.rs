@@ -27,6 +27,7 @@ pub type Classify = fn(&dyn DatabaseError) -> ErrorKind;
 pub struct SharedPool<DB: Database> {
     pool: Pool<DB>,
     classify: Classify,
+    database_ping: &'static str,
     retries: SilentRetries,
 }
 
@@ -39,8 +40,14 @@ where
         Self {
             pool,
             classify,
+            database_ping: PING,
             retries: SilentRetries::default(),
         }
+    }
+
+    /// Sets the query of [`ping_database`](server::Pool::ping_database).
+    pub fn set_database_ping(&mut self, sql: &'static str) {
+        self.database_ping = sql;
     }
 
     /// Sends `sql` on a connection from the pool. `parse` converts the rows and the latency in
@@ -80,6 +87,12 @@ where
         with_connection(connection, close, query, keep).await
     }
 
+    async fn ping_with(&self, sql: &str, timeout: Duration) -> Result<(), ServerError> {
+        let connection = self.acquire().await?;
+        let query = self.send(connection, sql, |_, _| (), |_| true);
+        within(server::now() + timeout, Stage::Query, query).await?
+    }
+
     async fn acquire(&self) -> Result<PoolConnection<DB>, ServerError> {
         let connection = self.retries.acquire(self.pool.acquire()).await;
         connection.map_err(|error| server_error(error, self.classify).of_login())
@@ -101,9 +114,11 @@ where
     }
 
     async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
-        let connection = self.acquire().await?;
-        let query = self.send(connection, PING, |_, _| (), |_| true);
-        within(server::now() + timeout, Stage::Query, query).await?
+        self.ping_with(PING, timeout).await
+    }
+
+    async fn ping_database(&self, timeout: Duration) -> Result<(), ServerError> {
+        self.ping_with(self.database_ping, timeout).await
     }
 
     /// The connection does not count as one of the pool's `max_connections`.

@@ -3,10 +3,10 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use health_core::integration::{Redaction, emit, lock};
+use health_core::integration::lock;
 
 use super::error::{ErrorKind, ServerError, Stage, within};
-use super::rejection::RejectionPeriod;
+use super::rejection::{RejectionPeriod, log_warning};
 use crate::clock;
 
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
@@ -80,9 +80,12 @@ impl<C> Dedicated<C> {
             let is_reused = open.is_some();
             let mut connection = match open {
                 Some(connection) => connection,
-                None => until(deadline, Stage::Connect, connect())
-                    .await?
-                    .map_err(ServerError::of_login)?,
+                None => {
+                    let login = until(deadline, Stage::Connect, connect()).await?;
+                    let connection = login.map_err(ServerError::of_login)?;
+                    lock(&self.idle).rejected_login = None;
+                    connection
+                }
             };
 
             let result = until(deadline, Stage::Query, send(&mut connection)).await?;
@@ -151,7 +154,7 @@ impl<C> Dedicated<C> {
         if earlier_warning.is_none()
             && let Some(warning) = self.rejected_login()
         {
-            emit::warn!("{}", Redaction::default().line(&warning));
+            log_warning(&warning);
         }
         Ok(())
     }
@@ -349,6 +352,23 @@ mod tests {
             assert_eq!(*error.kind(), rejection);
             assert!(!idle.is_open(), "{rejection:?} {meanwhile:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_login_in_place_of_an_ended_connection_ends_the_rejection() {
+        let dedicated = Dedicated::new("db");
+        dedicated.keep("old");
+        renew(&dedicated, Err(ErrorKind::Credentials))
+            .await
+            .unwrap();
+        let send = async |connection: &mut &'static str| match *connection {
+            "old" => Err(ServerError::new(ErrorKind::Ended)),
+            _ => Ok(()),
+        };
+
+        let result = dedicated.call(None, || async { Ok("new") }, send, |_| true);
+        result.await.unwrap();
+        assert_eq!(dedicated.rejected_login(), None);
     }
 
     #[tokio::test(start_paused = true)]

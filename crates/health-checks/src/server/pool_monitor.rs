@@ -15,7 +15,8 @@
 //! A pool that cannot grow because the server rejects logins counts as full, for at most 30 minutes
 //! in a row. Such a rejection may hide an outage, as behind a pooler. So the pool must also have
 //! served a query since the previous run began, unless it is at its own limit and the server has
-//! named a cause that spares open connections.
+//! named a cause that spares open connections. A rejection may also hide a dropped database, so the
+//! pings then test that too.
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
@@ -63,6 +64,8 @@ struct State {
     /// How many runs have begun since the last response.
     silent_runs: u32,
     rejection: RejectionPeriod,
+    /// Whether the pool's connections had lost their database when a ping last tested that.
+    has_lost_database: bool,
 }
 
 /// What the runs have found since the pool became full.
@@ -73,9 +76,16 @@ struct FullPool {
     /// How long the run could wait for a response. A ping gets the same time once it has a
     /// connection.
     query_timeout: Duration,
+    /// The login that the server has rejected in that run.
+    rejected: Option<RejectedLogin>,
+}
+
+impl FullPool {
     /// Whether the pool logs in instead of queueing a ping. Each such login would fail, and count
     /// towards the lockout of the account.
-    has_room: bool,
+    fn has_room(self) -> bool {
+        self.rejected == Some(RejectedLogin::OfPool)
+    }
 }
 
 impl State {
@@ -103,6 +113,13 @@ impl State {
         self.record_response();
         if latency < self.ping_interval() {
             self.full = None;
+        }
+    }
+
+    fn record_database(&mut self, ping: &Result<(), ServerError>) {
+        match ping {
+            Ok(()) => self.has_lost_database = false,
+            Err(error) => self.has_lost_database |= error.is_lost_database(),
         }
     }
 
@@ -139,7 +156,10 @@ impl State {
         let full = FullPool {
             failed_at: now,
             query_timeout,
-            has_room: matches!(failure, Failure::Rejected(_, RejectedLogin::OfPool)),
+            rejected: match failure {
+                Failure::Rejected(_, login) => Some(login),
+                Failure::PoolFull(_) | Failure::Other(_) => None,
+            },
         };
         match self.reclassify(failure) {
             Failure::Other(error) => {
@@ -153,9 +173,9 @@ impl State {
             }
             Failure::Rejected(error, _) => {
                 self.full = Some(full);
-                let needs_response = full.has_room || matches!(error.kind(), ErrorKind::Code(_));
+                let needs_response = full.has_room() || matches!(error.kind(), ErrorKind::Code(_));
                 let is_silent = needs_response && self.silent_runs >= MAX_SILENT_RUNS;
-                if self.rejection.tolerates(now) && !is_silent {
+                if self.rejection.tolerates(now) && !is_silent && !self.has_lost_database {
                     self.judge(error, now)
                 } else {
                     error
@@ -271,14 +291,14 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
             let _ = receiver.changed().await;
             continue;
         };
-        if full.has_room && !pool.has_idle_connection() {
+        if full.has_room() && !pool.has_idle_connection() {
             sleep(IDLE_POLL_INTERVAL).await;
             continue;
         }
 
         while pings.try_join_next().is_some() {}
         if pings.len() < MAX_PINGS {
-            pings.spawn(ping(Arc::clone(&pool), sender.clone(), full.query_timeout));
+            pings.spawn(ping(Arc::clone(&pool), sender.clone(), full));
         }
         // Without jitter, the pings could always miss the moments at which a periodic load frees
         // its connections.
@@ -286,11 +306,20 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
     }
 }
 
-async fn ping(pool: Arc<dyn Pool>, state: watch::Sender<State>, query_timeout: Duration) {
+async fn ping(pool: Arc<dyn Pool>, state: watch::Sender<State>, full: FullPool) {
+    let query = async {
+        if full.rejected.is_none() {
+            return pool.ping(full.query_timeout).await;
+        }
+        let result = pool.ping_database(full.query_timeout).await;
+        state.send_modify(|state| state.record_database(&result));
+        result
+    };
+
     // A pool may test or open a connection while the ping waits, and that can hang.
     let limit = state.borrow().progress.timeout;
     let start = clock::instant();
-    let response = catch_panic(|| timeout(limit, pool.ping(query_timeout))).await;
+    let response = catch_panic(|| timeout(limit, query)).await;
     if let Ok(Ok(Ok(()))) = response {
         let latency = clock::instant().saturating_duration_since(start);
         state.send_modify(|state| state.record_ping(latency));
@@ -448,6 +477,27 @@ mod tests {
                 *state.record_failure(failure, RUN, now).kind() == ErrorKind::PoolBusy
             });
             assert_eq!(found, is_busy, "{kind:?} {login:?}");
+        }
+    }
+
+    #[test]
+    fn a_rejection_is_an_outage_while_the_pool_has_lost_its_database() {
+        use ErrorKind::{DatabaseDenied, Ended, NoDatabase, PoolBusy};
+        let now = clock::instant();
+        let mut state = State::default();
+        state.record_response();
+
+        for (ping, expected) in [
+            (Err(Ended), PoolBusy),
+            (Err(NoDatabase), DatabaseDenied),
+            (Err(Ended), DatabaseDenied),
+            (Ok(()), PoolBusy),
+        ] {
+            state.record_database(&ping.clone().map_err(ServerError::new));
+            let error = ServerError::new(DatabaseDenied);
+            let failure = Failure::Rejected(error, RejectedLogin::Outside);
+            let error = state.record_failure(failure, RUN, now);
+            assert_eq!(*error.kind(), expected, "{ping:?}");
         }
     }
 

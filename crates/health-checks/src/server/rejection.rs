@@ -1,10 +1,12 @@
-//! Decides what the error of a new login means for the connections that are open. Pure.
+//! Decides what the error of a new login means for the connections that are open.
 //!
 //! An error that a server sends to a new login only degrades a check while an open connection still
 //! responds, for at most 30 minutes. Servers and poolers have many such errors, so this module
 //! lists the outages instead.
 
 use std::time::{Duration, Instant};
+
+use health_core::integration::{Redaction, emit};
 
 use super::error::{ErrorKind, ServerError};
 
@@ -34,12 +36,32 @@ impl ServerError {
         }
     }
 
+    /// Whether the database is gone, or even an open connection may no longer use it.
+    #[doc(hidden)]
+    pub fn is_lost_database(&self) -> bool {
+        match self.kind() {
+            ErrorKind::NoDatabase => true,
+            ErrorKind::DatabaseDenied => !self.is_of_login,
+            _ => false,
+        }
+    }
+
     /// Describes a rejected login at the server called `name`, after an open connection has
     /// responded.
     #[doc(hidden)]
     pub fn warning(&self, name: &str) -> String {
         format!("open connections still work, but {}", self.message(name))
     }
+
+    /// Logs the [`warning`](Self::warning).
+    #[doc(hidden)]
+    pub fn log_warning(&self, name: &str) {
+        log_warning(&self.warning(name));
+    }
+}
+
+pub(super) fn log_warning(warning: &str) {
+    emit::warn!("{}", Redaction::default().line(warning));
 }
 
 /// The time for which a server has been rejecting logins. Replace it by the default when that ends.
@@ -80,6 +102,19 @@ mod tests {
             let error = ServerError::new(kind.clone());
             assert_eq!(error.is_rejected_login(), of_query, "{kind:?}");
             assert_eq!(error.of_login().is_rejected_login(), of_login, "{kind:?}");
+        }
+    }
+
+    #[test]
+    fn a_denied_login_does_not_show_that_the_database_is_lost() {
+        for (kind, of_login, of_query) in [
+            (ErrorKind::NoDatabase, true, true),
+            (ErrorKind::DatabaseDenied, false, true),
+            (ErrorKind::Permission, false, false),
+        ] {
+            let error = ServerError::new(kind.clone());
+            assert_eq!(error.is_lost_database(), of_query, "{kind:?}");
+            assert_eq!(error.of_login().is_lost_database(), of_login, "{kind:?}");
         }
     }
 }
