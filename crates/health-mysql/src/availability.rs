@@ -11,7 +11,7 @@ use crate::connection::{ConnectionSource, TextRow, is_off};
 const QUERIES: [&str; 2] = [
     "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_on', 'wsrep_provider', \
      'wsrep_reject_queries', 'offline_mode', 'read_only', 'tx_read_only', 'transaction_read_only', \
-     'group_replication_group_name') OR Variable_name LIKE 'rpl_semi_sync%'",
+     'innodb_read_only', 'group_replication_group_name') OR Variable_name LIKE 'rpl_semi_sync%'",
     "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_ready', 'wsrep_cluster_status', \
      'wsrep_flow_control_active', 'wsrep_last_committed', 'Threads_connected') \
      OR Variable_name LIKE 'Rpl_semi_sync%'",
@@ -163,7 +163,7 @@ impl Variables {
         self.text(name).parse().ok()
     }
 
-    fn is_on(&self, name: &str) -> bool {
+    pub(crate) fn is_on(&self, name: &str) -> bool {
         !matches!(self.text(name), "" | "0" | "OFF" | "false")
     }
 
@@ -173,7 +173,7 @@ impl Variables {
 }
 
 /// The rows of a query; none if the user may not send it, or a proxy does not support it.
-async fn optional_rows(
+pub(crate) async fn optional_rows(
     source: &ConnectionSource,
     sql: &str,
     deadline: Instant,

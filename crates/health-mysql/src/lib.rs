@@ -26,6 +26,7 @@ mod connection;
 #[cfg(feature = "lag")]
 pub mod lag;
 mod replication;
+mod usage;
 
 pub use check::MysqlCheck;
 pub use connection::ConnectionSource;

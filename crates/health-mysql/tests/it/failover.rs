@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use health_core::{CheckState, Health};
 use health_lag::{LagMonitor, Position};
 use health_mysql::lag::{MysqlHeartbeat, MysqlReplica, write_position};
-use health_mysql::{ConnectionSource, MysqlCheck};
+use health_mysql::{ConnectionSource, DatabaseRole, MysqlCheck};
 use health_testkit::assertions::assert_failed_with;
 use health_testkit::harness::{Monitored, WAIT_LIMIT, connections, result, until_async};
 use health_testkit::lag::Polled;
@@ -87,6 +87,17 @@ async fn innodb_read_only_counts_as_read_only() {
         assert!(check.run_now().await.is_healthy());
         assert_eq!(proxy.accepted(), logins);
         check.stop().await;
+    }
+
+    for (server, role) in [
+        (&reader, DatabaseRole::Replica),
+        (&writer, DatabaseRole::Primary),
+    ] {
+        for expected in [DatabaseRole::Primary, DatabaseRole::Replica] {
+            let state = result(MysqlCheck::new(root(server)).expect_role(expected)).await;
+            assert_eq!(state.is_healthy(), expected == role, "{state:?}");
+            assert_eq!(state.details().unwrap()["role"], role.to_string());
+        }
     }
 
     let error = write_position(root(&reader)).await.unwrap_err();

@@ -3,19 +3,20 @@
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use health_core::{CheckExt, CheckState, CheckStatus};
+use health_core::{CheckExt, CheckState, CheckStatus, Registration};
 use health_mysql::lag::MysqlReplica;
 use health_mysql::{ConnectionSource, MysqlCheck};
-use health_testkit::assertions::assert_failed_with;
+use health_testkit::assertions::{assert_failed_with, failed_with};
 use health_testkit::authority::Authority;
-use health_testkit::harness::Monitored;
+use health_testkit::harness::{Monitored, WAIT_LIMIT};
 use health_testkit::lag::as_check;
 use health_testkit::mysql::{self, address, mariadb_or_mysql};
 use health_testkit::proxy::Proxy;
 use health_testkit::raw;
+use health_testkit::server::PASSWORD;
 use health_testkit::warnings::{
     a_full_server_only_degrades, pools_degrade_only_while_they_respond,
     rejected_logins_only_degrade, take_all, works_while_logins_are_rejected,
@@ -82,22 +83,33 @@ async fn a_revoked_grant_only_degrades_and_a_dropped_database_does_not() {
     assert_failed_with(&state, "Unknown database");
     assert_eq!(state.status(), CheckStatus::Unhealthy);
 
+    // Without the grant, only the open connection learns that the database is gone.
+    execute(port, "CREATE DATABASE service").await;
+    check.run_until("a response", CheckState::is_healthy).await;
+    execute(port, "REVOKE ALL ON service.* FROM app, app@localhost").await;
+    execute(port, "DROP DATABASE service").await;
+    let state = check.run_after_a_minute().await;
+    assert_failed_with(&state, "has no such database");
+    assert_eq!(state.status(), CheckStatus::Unhealthy);
+
     check.stop().await;
     mysql::end(server);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pool_that_can_grow_survives_a_revoked_grant() {
+async fn a_pool_that_can_grow_survives_a_revoked_grant_but_not_a_dropped_database() {
     let server = mysql::start().await;
     let port = server.port;
     execute(port, "SET GLOBAL max_connections = 50").await;
     let native = pool(&address("app", port), 10);
     let sqlx = sqlx(&address("app", port), 10);
 
-    let checks = [
-        MysqlCheck::new(native.clone()).into(),
-        MysqlCheck::new(sqlx.clone()).into(),
-    ];
+    let checks = || -> [Registration; 2] {
+        [
+            MysqlCheck::new(native.clone()).into(),
+            MysqlCheck::new(sqlx.clone()).into(),
+        ]
+    };
     let revoke = execute(port, "REVOKE ALL ON service.* FROM app");
     let size = || native.metrics().connection_count.load(Ordering::Relaxed);
     let take = async || {
@@ -106,7 +118,26 @@ async fn a_pool_that_can_grow_survives_a_revoked_grant() {
             take_all(async || sqlx.acquire().await, || sqlx.size() as usize).await,
         )
     };
-    pools_degrade_only_while_they_respond(checks, revoke, take, "Access denied").await;
+    pools_degrade_only_while_they_respond(checks(), revoke, &take, "Access denied").await;
+
+    execute(port, "DROP DATABASE service").await;
+    for check in checks() {
+        let check = Monitored::start(check.interval(Duration::from_hours(1)).thresholds(1, 1));
+        let begin = Instant::now();
+        // Each round begins with a response, so only the missing database can fail the next run.
+        loop {
+            check.run_until("a response", CheckState::is_healthy).await;
+            let connections = take().await;
+            let state = check.run_now().await;
+            drop(connections);
+            if state.status() == CheckStatus::Unhealthy && failed_with(&state, "no such database") {
+                break;
+            }
+            assert!(begin.elapsed() < WAIT_LIMIT, "{state:?}");
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        check.stop().await;
+    }
 
     mysql::end(server);
 }
@@ -235,6 +266,59 @@ async fn a_full_server_only_degrades_without_limits() {
 
     for mut client in clients {
         run(&mut client, "SELECT 1").await;
+    }
+    mysql::end(server);
+}
+
+#[tokio::test]
+async fn the_fullest_limit_of_connections_counts() {
+    let server = mysql::start_with(1, &["--max-connections=20", "--max-user-connections=4"]);
+    let mut admin = mysql::admin(server.port).await;
+    let global_limit_of_admins = mariadb_or_mysql(20, 4);
+
+    for (user, own_limit, privilege, used, status, limit) in [
+        ("own", 5, "USAGE", 5, CheckStatus::Degraded, 5),
+        ("roomy", 5, "USAGE", 3, CheckStatus::Healthy, 5),
+        ("a@b", 0, "USAGE", 4, CheckStatus::Degraded, 4),
+        // This user sees the connections of other users.
+        ("watcher", 0, "PROCESS", 3, CheckStatus::Healthy, 4),
+        ("large", 100, "USAGE", 6, CheckStatus::Healthy, 20),
+        (
+            "super",
+            0,
+            "SUPER",
+            3,
+            CheckStatus::Healthy,
+            global_limit_of_admins,
+        ),
+    ] {
+        let create = format!(
+            "CREATE USER `{user}` IDENTIFIED BY '{PASSWORD}' WITH MAX_USER_CONNECTIONS {own_limit}"
+        );
+        run(&mut admin, &create).await;
+        run(&mut admin, &format!("GRANT {privilege} ON *.* TO `{user}`")).await;
+
+        let name = user.replace('@', "%40");
+        let url = address(&name, server.port).replace("/service", "?prefer_socket=false");
+        let mut clients = Vec::new();
+        for _ in 1..used {
+            clients.push(Conn::from_url(&url).await.unwrap());
+        }
+
+        let check = MysqlCheck::connect(&url).unwrap().watch_connections();
+        let check = Monitored::start(check.thresholds(1, 1));
+        let words = format!(" of {limit} connections in use");
+        let is_expected =
+            |state: &CheckState| state.status() == status && state.message().contains(&words);
+        let state = check.run_until(user, is_expected).await;
+        if limit < 20 {
+            assert_eq!(state.details().unwrap()["connections_used"], used, "{user}");
+        }
+
+        check.stop().await;
+        for client in clients {
+            client.disconnect().await.unwrap();
+        }
     }
     mysql::end(server);
 }
