@@ -1,8 +1,8 @@
 //! Reads the parameters of a URL that `mysql_async` does not know: those of TLS, and those of other
 //! clients.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 
 use health_checks::InvalidSettings;
 use health_checks::server::describe_parameter;
@@ -230,11 +230,19 @@ impl TlsParameters {
     }
 }
 
-/// On a system without roots, those that `mysql_async` has built in remain.
+/// On a system without roots, those that `mysql_async` has built in remain, unless the user has
+/// named others.
 fn with_system_roots(opts: SslOpts) -> Result<SslOpts, InvalidSettings> {
     let mut roots = system_certificates()?.to_vec();
     // The client fails on a root that rustls cannot parse.
     roots.retain(|root| RootCertStore::empty().add(root.clone()).is_ok());
+
+    let named = env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty());
+    if let Some(path) = named
+        && roots.is_empty()
+    {
+        read("SSL_CERT_FILE", Path::new(&path))?;
+    }
     Ok(opts
         .with_disable_built_in_roots(!roots.is_empty())
         .with_root_certs(roots.iter().map(|root| root.to_vec().into()).collect()))

@@ -8,7 +8,7 @@ use health_mysql::lag::MysqlReplica;
 use health_mysql::{ConnectionSource, MysqlCheck};
 use health_testkit::assertions::assert_failed_with;
 use health_testkit::authority::Authority;
-use health_testkit::harness::{Monitored, result};
+use health_testkit::harness::{Monitored, alone_under, result};
 use health_testkit::input::{assert_hides_key, marked, padded};
 use health_testkit::mysql;
 use health_testkit::server::PASSWORD;
@@ -185,4 +185,24 @@ async fn a_server_without_tls() {
     let state = result(MysqlCheck::connect(&url).unwrap()).await;
     assert_failed_with(&state, "the server does not support TLS");
     mysql::end(server);
+}
+
+#[test]
+fn built_in_roots_do_not_replace_a_missing_ssl_cert_file() {
+    let test = "tls::built_in_roots_do_not_replace_a_missing_ssl_cert_file";
+    let directory = tempfile::tempdir().unwrap();
+    let variable = format!("SSL_CERT_FILE={}/roots.pem", directory.path().display());
+    alone_under("env", &["-u", "SSL_CERT_DIR", &variable], test, || {
+        let connect = |mode| MysqlCheck::connect(&format!("mysql://db?ssl-mode={mode}")).map(drop);
+        for mode in ["VERIFY_CA", "VERIFY_IDENTITY"] {
+            let error = connect(mode).unwrap_err().to_string();
+            assert!(error.contains("cannot read SSL_CERT_FILE"), "{error}");
+        }
+        connect("PREFERRED").unwrap();
+        connect("REQUIRED").unwrap();
+
+        // A system without roots.
+        fs::write(std::env::var("SSL_CERT_FILE").unwrap(), "").unwrap();
+        connect("VERIFY_IDENTITY").unwrap();
+    });
 }

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
+use std::path::Path;
+use std::time::Duration;
 
 use health_checks::InvalidSettings;
 use health_checks::server::describe_parameter;
@@ -15,6 +17,7 @@ use tokio_postgres::Config;
 use tokio_postgres::config::SslNegotiation;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use super::default_root;
 use crate::NAME;
 
 /// Parameters that hosting providers and other clients use. None of them adds security or selects a
@@ -41,9 +44,10 @@ const IGNORED: [&str; 17] = [
 
 /// The libpq environment variables that concern the server, the login or security, and their
 /// parameters.
-const VARIABLES: [(&str, &str); 16] = [
+const VARIABLES: [(&str, &str); 17] = [
     ("PGCHANNELBINDING", "channel_binding"),
     ("PGDATABASE", "dbname"),
+    ("PGGSSENCMODE", "gssencmode"),
     ("PGHOST", "host"),
     ("PGHOSTADDR", "hostaddr"),
     ("PGOPTIONS", "options"),
@@ -82,8 +86,10 @@ pub(super) enum Mode {
 
 pub(super) struct TlsSettings {
     pub(super) mode: Mode,
-    /// `None` stands for the system's roots.
+    /// `None` stands for `root.crt`, or else the system's roots.
     root: Option<String>,
+    /// Whether the address demands the system's roots.
+    has_system_roots: bool,
     certificate: Option<String>,
     key: Option<String>,
     sends_host_name: bool,
@@ -92,14 +98,55 @@ pub(super) struct TlsSettings {
 impl TlsSettings {
     /// Reads the files. They may have been renewed since the last connection.
     pub(super) fn connector(&self) -> Result<MakeRustlsConnect, InvalidSettings> {
-        let mut tls = match (&self.root, self.mode) {
-            (None, Mode::Allow | Mode::Prefer | Mode::Require) => Tls::not_verified(),
+        let tls = if let Some(root) = &self.root {
+            self.trusting(&read("sslrootcert", root)?)?
+        } else if self.mode < Mode::VerifyCa {
+            Tls::not_verified()
+        } else if let Some(root) = self.default_root()? {
+            self.trusting(&root)?
+        } else {
             // Anyone can get a certificate from a public authority, so only the host name proves
             // something.
-            (None, _) => Tls::default(),
-            (Some(root), Mode::VerifyFull) => Tls::with_roots_pem(read("sslrootcert", root)?)?,
-            (Some(root), _) => Tls::with_roots_pem(read("sslrootcert", root)?)?.any_host_name(),
+            Tls::default()
         };
+        self.connector_with(tls)
+    }
+
+    /// Returns a connector that verifies the server with `root.crt`, where only that file demands
+    /// it.
+    pub(super) fn default_root_connector(
+        &self,
+    ) -> Result<Option<MakeRustlsConnect>, InvalidSettings> {
+        if self.root.is_some() || self.mode >= Mode::VerifyCa {
+            return Ok(None);
+        }
+        let Some(root) = self.default_root()? else {
+            return Ok(None);
+        };
+        match self.trusting(&root) {
+            Err(_) if default_root::needs_openssl(&root) => Ok(None),
+            Err(error) => Err(invalid(format!(
+                "cannot use {}: {error}",
+                default_root::NAME
+            ))),
+            Ok(tls) => self.connector_with(tls).map(Some),
+        }
+    }
+
+    fn default_root(&self) -> Result<Option<Vec<u8>>, InvalidSettings> {
+        let path = default_root::find().filter(|_| !self.has_system_roots);
+        path.map(|path| read(default_root::NAME, path)).transpose()
+    }
+
+    fn trusting(&self, roots: &[u8]) -> Result<Tls, InvalidSettings> {
+        let tls = Tls::with_roots_pem(roots)?;
+        Ok(match self.mode {
+            Mode::VerifyFull => tls,
+            _ => tls.any_host_name(),
+        })
+    }
+
+    fn connector_with(&self, mut tls: Tls) -> Result<MakeRustlsConnect, InvalidSettings> {
         if let Some(certificate) = &self.certificate {
             let key = self.key.as_ref().unwrap_or(certificate);
             let certificate = read("sslcert", certificate)?;
@@ -115,7 +162,7 @@ impl TlsSettings {
     }
 }
 
-fn read(parameter: &str, path: &str) -> Result<Vec<u8>, InvalidSettings> {
+fn read(parameter: &str, path: impl AsRef<Path>) -> Result<Vec<u8>, InvalidSettings> {
     fs::read(path).map_err(|error| invalid(format!("cannot read {parameter}: {error}")))
 }
 
@@ -126,10 +173,10 @@ pub(super) fn parse(
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<(Config, TlsSettings, Role), InvalidSettings> {
     let Some(("postgres" | "postgresql", url)) = trim(address).split_once("://") else {
-        return configure(split_keywords(address).ok_or_else(malformed)?, variable);
+        return configure(&split_keywords(address).ok_or_else(malformed)?, variable);
     };
 
-    let configured = configure(split_url(url).ok_or_else(malformed)?, variable);
+    let configured = configure(&split_url(url).ok_or_else(malformed)?, variable);
     match url.split_once('?') {
         // The parameter that the error names may be a part of the password.
         Some((_, query)) if query.contains('@') => configured.map_err(|_| malformed()),
@@ -138,10 +185,14 @@ pub(super) fn parse(
 }
 
 fn configure(
-    parameters: Vec<Parameter>,
+    parameters: &[Parameter],
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<(Config, TlsSettings, Role), InvalidSettings> {
-    let defaults = VARIABLES.iter().filter_map(|(variable_name, name)| {
+    // A variable that the address overrides may have an unsupported value.
+    let unset = VARIABLES
+        .iter()
+        .filter(|(_, name)| parameters.iter().all(|(other, _)| other != name));
+    let defaults = unset.filter_map(|(variable_name, name)| {
         let value = variable(variable_name)?;
         // White space may be part of a password.
         let value = if *name == "password" {
@@ -152,7 +203,7 @@ fn configure(
         (!value.is_empty()).then(|| ((*name).to_owned(), value.to_owned()))
     });
 
-    let (tls, mut for_client) = partition(defaults.chain(parameters))?;
+    let (tls, mut for_client) = partition(defaults.chain(parameters.iter().cloned()))?;
     let role = take_role(&mut for_client);
     let config = client_config(for_client)?;
     let tls = tls.into_settings(config.get_ssl_negotiation())?;
@@ -185,9 +236,14 @@ fn partition(
             | ("sslcertmode", "allow")
             | ("ssl_min_protocol_version", "TLSv1" | "TLSv1.1" | "TLSv1.2")
             | ("ssl_max_protocol_version", "TLSv1.3") => {}
+            ("gssencmode", _) => {
+                return Err(invalid(
+                    "GSSAPI encryption is not supported; \
+                     gssencmode or PGGSSENCMODE must be disable or prefer",
+                ));
+            }
             (
-                "gssencmode"
-                | "require_auth"
+                "require_auth"
                 | "requirepeer"
                 | "sslcertmode"
                 | "sslcrl"
@@ -238,6 +294,7 @@ impl TlsParameters {
         Ok(TlsSettings {
             mode,
             root: if has_system_roots { None } else { root },
+            has_system_roots,
             certificate: self.certificate.filter(|path| !path.is_empty()),
             key: self.key.filter(|path| !path.is_empty()),
             sends_host_name: !self.omits_host_name,
@@ -278,6 +335,10 @@ fn client_config(parameters: BTreeMap<String, String>) -> Result<Config, Invalid
     let mut config: Config = keywords.parse().map_err(|_| malformed())?;
     if !settings.is_empty() {
         config.options(config.get_options().unwrap_or_default().to_owned() + &settings);
+    }
+    // The client reads libpq's milliseconds as seconds.
+    if let Some(&timeout) = config.get_tcp_user_timeout() {
+        config.tcp_user_timeout(Duration::from_millis(timeout.as_secs()));
     }
     Ok(config)
 }
@@ -475,6 +536,15 @@ mod tests {
             let (config, tls, _) = parse(address, |_| None).unwrap();
             assert_eq!(config, expected, "{address}");
             assert_eq!((tls.mode, tls.root.as_deref()), (Mode::Allow, Some("a b")));
+        }
+    }
+
+    #[test]
+    fn tcp_user_timeout_is_in_milliseconds() {
+        for (value, expected) in [("1500", Some(Duration::from_millis(1_500))), ("0", None)] {
+            let address = format!("postgres://db?tcp_user_timeout={value}");
+            let (config, ..) = parse(&address, |_| None).unwrap();
+            assert_eq!(config.get_tcp_user_timeout().copied(), expected);
         }
     }
 

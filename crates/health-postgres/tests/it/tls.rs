@@ -1,7 +1,8 @@
 //! TLS as the address says, for checks, lag sources and stores.
 
-use std::fs;
+use std::path::Path;
 use std::process::Command;
+use std::{env, fs};
 
 use health_checks::tls::Tls;
 use health_cluster::Store as _;
@@ -10,7 +11,7 @@ use health_postgres::lag::PostgresPrimary;
 use health_postgres::{ConnectionSource, PostgresCheck, PostgresStore};
 use health_testkit::assertions::{assert_failed_with, detail};
 use health_testkit::authority::{Authority, Identity};
-use health_testkit::harness::{result, run_command};
+use health_testkit::harness::{alone_under, block_on, result, run_command};
 use health_testkit::postgres::{self, address};
 use health_testkit::server::{PASSWORD, Server};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -200,9 +201,8 @@ async fn a_server_without_tls() {
     postgres::end(server);
 }
 
-/// The recipe in PostgreSQL's manual gives such a certificate with OpenSSL before 3.2.
-#[tokio::test]
-async fn a_self_signed_certificate_of_version_1_is_accepted_unverified() {
+/// Follows the recipe in PostgreSQL's manual, which gives version 1 with OpenSSL before 3.2.
+fn self_signed_of_version_1() -> Identity {
     let directory = tempfile::tempdir().unwrap();
     for arguments in [
         "req -new -nodes -subj /CN=db -keyout key -out request",
@@ -214,9 +214,110 @@ async fn a_self_signed_certificate_of_version_1_is_accepted_unverified() {
 
     let [certificate, key] =
         ["certificate", "key"].map(|name| fs::read_to_string(directory.path().join(name)).unwrap());
-    let server = start(Identity { certificate, key }, &Authority::new().root).await;
+    Identity { certificate, key }
+}
+
+#[tokio::test]
+async fn a_self_signed_certificate_of_version_1_is_accepted_unverified() {
+    let server = start(self_signed_of_version_1(), &Authority::new().root).await;
     for query in ["", "sslmode=require&channel_binding=require"] {
         assert_each(&format!("{}?{query}", address("app", server.port)), Ok(())).await;
     }
     postgres::end(server);
+}
+
+/// Asserts that a check connects exactly if psql does. Returns its `tls` detail if it connects.
+async fn compare_with_psql(address: &str, root: &str) -> Option<String> {
+    let psql = Command::new("psql")
+        .args(["--no-psqlrc", "--no-password", "--command=SELECT", address])
+        .output()
+        .unwrap();
+    let tls = match PostgresCheck::connect(address) {
+        Ok(check) => {
+            let state = result(check).await;
+            state.is_healthy().then(|| detail(&state, "tls"))
+        }
+        Err(_) => None,
+    };
+
+    let refusal = String::from_utf8_lossy(&psql.stderr);
+    assert_eq!(
+        tls.is_some(),
+        psql.status.success(),
+        "{address} with {root} root.crt: {refusal}"
+    );
+    tls
+}
+
+async fn compare_each_root_with_psql(path: &Path) {
+    let authority = Authority::new();
+    let server = start(authority.issue("localhost", 60), &authority.root).await;
+    let url = |user, query: &str| {
+        let url = address(user, server.port).replace("127.0.0.1", "localhost");
+        format!("{url}?gssencmode=disable&{query}")
+    };
+
+    // The other addresses override `PGGSSENCMODE`.
+    let unchanged = address("app", server.port);
+    assert_eq!(compare_with_psql(&unchanged, "no").await, None);
+    assert!(compare_with_psql(&url("app", ""), "no").await.is_some());
+
+    for (root, pem) in [
+        ("the right", authority.root.clone()),
+        ("an empty", String::new()),
+        ("a wrong", Authority::named("Another Root").root),
+    ] {
+        fs::write(path, pem).unwrap();
+        for mode in ["allow", "prefer", "require", "verify-ca", "verify-full"] {
+            for user in ["app", "plain"] {
+                compare_with_psql(&url(user, &format!("sslmode={mode}")), root).await;
+            }
+        }
+
+        // This user may use either transport.
+        let tls = compare_with_psql(&url("postgres", "sslmode=prefer"), root).await;
+        assert_eq!(tls.unwrap(), "\"as configured\"", "{root} root.crt");
+    }
+
+    let directory = server.directory().display();
+    for query in [
+        format!("sslmode=require&sslrootcert={directory}/right.pem"),
+        format!("sslmode=require&host={directory}"),
+    ] {
+        let tls = compare_with_psql(&url("app", &query), "a wrong").await;
+        assert!(tls.is_some(), "{query}");
+    }
+    postgres::end(server);
+}
+
+/// OpenSSL can verify these forms, and rustls cannot.
+async fn compare_old_forms_with_psql(path: &Path) {
+    let identity = self_signed_of_version_1();
+    let plain = identity.certificate.clone();
+    let trusted = plain.replace(" CERTIFICATE", " TRUSTED CERTIFICATE");
+    let server = start(identity, &plain).await;
+    let url = address("app", server.port) + "?gssencmode=disable&sslmode=require";
+
+    for (root, pem) in [("a plain", plain), ("a trusted", trusted)] {
+        fs::write(path, pem).unwrap();
+        assert!(compare_with_psql(&url, root).await.is_some());
+    }
+    postgres::end(server);
+}
+
+#[test]
+fn root_crt_and_pggssencmode_refuse_what_they_refuse_in_psql() {
+    let test = "tls::root_crt_and_pggssencmode_refuse_what_they_refuse_in_psql";
+    let home = tempfile::tempdir().unwrap();
+    let variable = format!("HOME={}", home.path().display());
+    alone_under("env", &[&variable, "PGGSSENCMODE=require"], test, || {
+        let directory = Path::new(&env::var("HOME").unwrap()).join(".postgresql");
+        fs::create_dir(&directory).unwrap();
+        let path = directory.join("root.crt");
+
+        block_on(async {
+            compare_each_root_with_psql(&path).await;
+            compare_old_forms_with_psql(&path).await;
+        });
+    });
 }
