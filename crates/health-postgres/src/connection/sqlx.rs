@@ -81,11 +81,15 @@ mod connector {
         }
     }
 
+    async fn login(pool: &PgPool) -> Result<(), Error> {
+        pool.connect_options().connect().await?.close().await
+    }
+
     async fn open(pool: &PgPool) -> Result<PgConnection, Error> {
-        let options = pool.connect_options();
         // A pool retries a refused connection, and reports a timeout. A direct attempt finds the
         // cause.
-        options.connect().await?.close().await?;
+        login(pool).await?;
+        let options = pool.connect_options();
         // Only a pool can run `after_connect`, which may set the role or the `search_path`.
         let temporary = pool
             .options()
@@ -109,6 +113,11 @@ mod connector {
                 }
                 Err(error) => Err(version::server_error(error, classify)),
             }
+        }
+
+        async fn login(&self) -> Result<(), ServerError> {
+            let result = login(self).await;
+            result.map_err(|error| version::server_error(error, classify))
         }
     }
 

@@ -1,12 +1,18 @@
 //! Early warnings leave a node ready: rejected logins, and a server that is full.
 
 use std::fs;
+use std::time::Duration;
 
 use health_checks::tls::Tls;
+use health_cluster::Store as _;
+use health_cluster::keys::LEADER;
+use health_core::{CheckExt, CheckState, CheckStatus};
 use health_postgres::PostgresCheck;
 use health_postgres::lag::PostgresPrimary;
 use health_testkit::authority::Authority;
+use health_testkit::harness::{Monitored, pass, until_async};
 use health_testkit::lag::as_check;
+use health_testkit::log::Log;
 use health_testkit::outage::full_pools_survive_rejected_logins;
 use health_testkit::postgres::{self, address};
 use health_testkit::server::Server;
@@ -17,7 +23,7 @@ use health_testkit::warnings::{
 use tokio_postgres::Client;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use crate::{connect, deadpool, run, sqlx, sqlx08};
+use crate::{connect, deadpool, run, sqlx, sqlx08, stores};
 
 const CHANGE_PASSWORD: &str = "ALTER ROLE app PASSWORD 'rotated'";
 const WRONG_PASSWORD: &str = "password authentication failed for user \"app\"";
@@ -179,6 +185,36 @@ async fn a_lag_source_keeps_polling_after_a_changed_password() {
 }
 
 #[tokio::test]
+async fn a_store_logs_a_changed_password_once_and_keeps_working() {
+    let server = postgres::start().await;
+    let admin = postgres::admin(server.port).await;
+    let log = Log::up_to(tracing::Level::WARN);
+    let _capture = log.capture();
+    let stores = stores(&address("app", server.port));
+    let call_each = async || {
+        for store in &stores {
+            store.get(LEADER).await.unwrap();
+        }
+    };
+    let warnings = || log.lines_with(WRONG_PASSWORD).len();
+    call_each().await;
+    run(&admin, CHANGE_PASSWORD).await;
+
+    pass(Duration::from_mins(1)).await;
+    call_each().await;
+    until_async("a warning of each store", || warnings() == stores.len()).await;
+
+    pass(Duration::from_hours(1)).await;
+    call_each().await;
+    let rejections = || server.log().matches(WRONG_PASSWORD).count();
+    until_async("the next logins", || rejections() == 2 * stores.len()).await;
+    call_each().await;
+    assert_eq!(warnings(), stores.len(), "{}", log.text());
+
+    postgres::end(server);
+}
+
+#[tokio::test]
 async fn a_full_server_only_degrades_without_limits() {
     let server = postgres::start().await;
     let port = server.port;
@@ -195,5 +231,57 @@ async fn a_full_server_only_degrades_without_limits() {
     let clients = a_full_server_only_degrades(watching, limited, fill, "connections in use").await;
 
     run(&clients[0], "SELECT 1").await;
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn the_fullest_limit_of_connections_counts() {
+    use CheckStatus::{Degraded, Healthy};
+    let server = postgres::start().await;
+    let admin = postgres::admin(server.port).await;
+    let start = |user| {
+        let check = PostgresCheck::connect(&address(user, server.port)).unwrap();
+        Monitored::start(check.watch_connections().thresholds(1, 1))
+    };
+    let check = start("app");
+    let of_superuser = start("postgres");
+    for check in [&check, &of_superuser] {
+        check.run_until("a response", CheckState::is_healthy).await;
+    }
+
+    // With the checks, `app` has four connections, and its database has five.
+    let elsewhere = address("app", server.port).replace("/service", "/postgres");
+    let _clients = (
+        postgres::client(server.port).await,
+        postgres::client(server.port).await,
+        postgres::open(&elsewhere).await.unwrap(),
+        postgres::open(&address("postgres", server.port))
+            .await
+            .unwrap(),
+    );
+    run(&admin, "ALTER ROLE postgres CONNECTION LIMIT 1").await;
+
+    for (role, database, status, words) in [
+        (-1, -1, Healthy, "7 of 27 connections in use,"),
+        (100, 100, Healthy, "7 of 27 connections in use,"),
+        (8, -1, Healthy, "4 of 8 connections in use by this user"),
+        (4, 6, Degraded, "4 of 4 connections in use by this user"),
+        (5, 5, Degraded, "5 of 5 connections in use in this database"),
+        (0, -1, Degraded, "4 of 0 connections in use by this user"),
+    ] {
+        let limit = format!(
+            "ALTER ROLE app CONNECTION LIMIT {role}; ALTER DATABASE service CONNECTION LIMIT {database}"
+        );
+        run(&admin, &limit).await;
+
+        let is_expected =
+            |state: &CheckState| state.status() == status && state.message().contains(words);
+        check.run_until(words, is_expected).await;
+        let state = of_superuser.run_now().await;
+        assert_eq!(state.details().unwrap()["connections_limit"], 27);
+    }
+
+    check.stop().await;
+    of_superuser.stop().await;
     postgres::end(server);
 }
