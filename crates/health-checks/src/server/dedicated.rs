@@ -78,14 +78,13 @@ impl<C> Dedicated<C> {
         loop {
             let open = self.take();
             let is_reused = open.is_some();
-            let mut connection = match open {
-                Some(connection) => connection,
-                None => {
-                    let login = until(deadline, Stage::Connect, connect()).await?;
-                    let connection = login.map_err(ServerError::of_login)?;
-                    lock(&self.idle).rejected_login = None;
-                    connection
-                }
+            let mut connection = if let Some(connection) = open {
+                connection
+            } else {
+                let login = until(deadline, Stage::Connect, connect()).await?;
+                let connection = login.map_err(ServerError::of_login)?;
+                lock(&self.idle).rejected_login = None;
+                connection
             };
 
             let result = until(deadline, Stage::Query, send(&mut connection)).await?;

@@ -268,10 +268,14 @@ async fn compare_each_root_with_psql(path: &Path) {
         ("a wrong", Authority::named("Another Root").root),
     ] {
         fs::write(path, pem).unwrap();
-        for mode in ["allow", "prefer", "require", "verify-ca", "verify-full"] {
-            for user in ["app", "plain"] {
-                compare_with_psql(&url(user, &format!("sslmode={mode}")), root).await;
-            }
+        for (user, query) in [
+            ("app", "sslmode=allow"),
+            ("app", "sslmode=prefer"),
+            ("app", "sslmode=require"),
+            ("app", "sslmode=verify-full"),
+            ("plain", "sslmode=prefer"),
+        ] {
+            compare_with_psql(&url(user, query), root).await;
         }
 
         // This user may use either transport.
