@@ -35,18 +35,22 @@
 //! pool, that replaces one connection each time.
 //!
 //! `Seconds_Behind_Source` only raises a lower bound of the lag, as it is zero while the replica
-//! receives nothing.
+//! receives nothing. It includes the time that a statement waited on the primary, so a jump counts
+//! only once a second transaction confirms it.
 
 mod gtid_position;
 mod gtid_set;
 mod heartbeat;
 mod heartbeat_age;
 mod heartbeat_table;
+mod link;
+mod mariadb_gtids;
 mod primary;
 mod progress;
 mod query;
 mod reading;
 mod replica;
+mod reported_lag;
 mod topology;
 mod transactions;
 mod write_position;

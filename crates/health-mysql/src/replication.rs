@@ -8,6 +8,13 @@ use health_checks::server::ServerError;
 
 use crate::connection::{ConnectionSource, TextRow, unexpected_answer};
 
+/// A position in the binary log of a primary.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LogPosition {
+    pub(crate) file: String,
+    pub(crate) offset: u64,
+}
+
 /// The status of one replication channel of a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent columns")]
@@ -18,6 +25,10 @@ pub(crate) struct Channel {
     /// The SQL thread runs.
     pub(crate) applies: bool,
     pub(crate) primary_id: u64,
+    /// How far the IO thread has read.
+    pub(crate) received: LogPosition,
+    /// The end of the last transaction that the SQL thread has applied.
+    pub(crate) executed: LogPosition,
     /// What the replica has received: on MariaDB a GTID position, if it replicates by GTID; on
     /// MySQL the GTID set since its relay log began.
     pub(crate) received_gtids: Option<String>,
@@ -64,6 +75,17 @@ impl Channel {
             receives: io_thread == "Yes",
             applies: sql_thread == "Yes",
             primary_id: renamed_column(row, "Source_Server_Id", "Master_Server_Id")?,
+            received: LogPosition {
+                file: renamed_column(row, "Source_Log_File", "Master_Log_File").unwrap_or_default(),
+                offset: renamed_column(row, "Read_Source_Log_Pos", "Read_Master_Log_Pos")
+                    .unwrap_or(0),
+            },
+            executed: LogPosition {
+                file: renamed_column(row, "Relay_Source_Log_File", "Relay_Master_Log_File")
+                    .unwrap_or_default(),
+                offset: renamed_column(row, "Exec_Source_Log_Pos", "Exec_Master_Log_Pos")
+                    .unwrap_or(0),
+            },
             received_gtids: row.named(if gtid_mode.is_some() {
                 "Gtid_IO_Pos"
             } else {
@@ -95,13 +117,17 @@ pub(crate) fn is_mariadb(version: &str) -> bool {
     version.to_ascii_lowercase().contains("mariadb")
 }
 
+/// Whether a server of this version is a MySQL whose statements say `REPLICA` instead of `SLAVE`.
+pub(crate) fn has_replica_statements(version: &str) -> bool {
+    let parts: Vec<u32> = version.splitn(3, '.').filter_map(leading_number).collect();
+    !is_mariadb(version) && parts.as_slice() >= [8, 0, 22].as_slice()
+}
+
 /// The statement that lists all channels on a server of this version.
 fn status_query(version: &str) -> &'static str {
     if is_mariadb(version) {
-        return "SHOW ALL SLAVES STATUS";
-    }
-    let parts: Vec<u32> = version.splitn(3, '.').filter_map(leading_number).collect();
-    if parts.as_slice() >= [8, 0, 22].as_slice() {
+        "SHOW ALL SLAVES STATUS"
+    } else if has_replica_statements(version) {
         "SHOW REPLICA STATUS"
     } else {
         "SHOW SLAVE STATUS"

@@ -350,3 +350,8 @@ pub async fn admin(port: u16) -> Conn {
 pub fn end(server: Server) {
     server.end(rustix::process::Signal::TERM);
 }
+
+/// Shuts a server down cleanly, so that it can be restarted.
+pub fn stop(server: &mut Server) {
+    server.stop(rustix::process::Signal::TERM);
+}

@@ -17,7 +17,8 @@ impl ConnectionSource {
     /// client that has no feature here.
     ///
     /// The client keeps control of its connections: the source changes no settings on them, and
-    /// never closes them.
+    /// never closes them. If `autocommit` is off, a heartbeat needs a client that accepts several
+    /// statements in one query.
     ///
     /// # Examples
     ///

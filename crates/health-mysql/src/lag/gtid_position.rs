@@ -3,10 +3,10 @@
 use super::gtid_set::GtidSet;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Gtid {
-    domain: u32,
-    server: u64,
-    sequence: u64,
+pub(super) struct Gtid {
+    pub(super) domain: u32,
+    pub(super) server: u64,
+    pub(super) sequence: u64,
 }
 
 impl Gtid {
@@ -41,6 +41,31 @@ impl GtidPosition {
         gtids.collect::<Option<_>>().map(Self)
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = Gtid> {
+        self.0.iter().copied()
+    }
+
+    /// The GTIDs of both positions.
+    pub(super) fn join(&self, other: &Self) -> Self {
+        Self(self.iter().chain(other.iter()).collect())
+    }
+
+    /// The GTID of `domain`, in a position that has one for each domain.
+    pub(super) fn of_domain(&self, domain: u32) -> Option<Gtid> {
+        self.iter().find(|gtid| gtid.domain == domain)
+    }
+
+    /// The highest sequence number in `domain`, or 0.
+    pub(super) fn highest(&self, domain: u32) -> u64 {
+        let gtids = self.iter().filter(|gtid| gtid.domain == domain);
+        gtids.map(|gtid| gtid.sequence).max().unwrap_or(0)
+    }
+
+    /// Whether this history has `gtid`, or a later one of the same domain and server.
+    pub(super) fn covers(&self, gtid: Gtid) -> bool {
+        self.last_like(&gtid) >= gtid.sequence
+    }
+
     /// All transactions up to these.
     pub(super) fn transactions(&self) -> GtidSet {
         GtidSet::of_domains(self.0.iter().map(|gtid| (gtid.domain, gtid.sequence)))
@@ -51,9 +76,13 @@ impl GtidPosition {
         self.filter(|gtid| servers.contains(&gtid.server))
     }
 
+    pub(super) fn not_written_by(&self, server: u64) -> Self {
+        self.filter(|gtid| gtid.server != server)
+    }
+
     /// The GTIDs that `history` does not reach.
     pub(super) fn missing_in(&self, history: &Self) -> Self {
-        self.filter(|gtid| history.last_like(gtid) < gtid.sequence)
+        self.filter(|gtid| !history.covers(*gtid))
     }
 
     /// Each GTID, lowered to the last one of its server that `history` has.
@@ -76,11 +105,11 @@ impl GtidPosition {
     }
 
     fn filter(&self, keep: impl Fn(&Gtid) -> bool) -> Self {
-        Self(self.0.iter().copied().filter(keep).collect())
+        Self(self.iter().filter(keep).collect())
     }
 
     /// The last sequence number with the domain and server of `gtid`, or 0.
-    fn last_like(&self, gtid: &Gtid) -> u64 {
+    pub(super) fn last_like(&self, gtid: &Gtid) -> u64 {
         let same = self
             .0
             .iter()

@@ -13,7 +13,8 @@ use health_lag::{
 };
 
 use super::heartbeat_age::HeartbeatAge;
-use super::heartbeat_table::{HeartbeatTable, NOT_REPLICATED};
+use super::heartbeat_table::{Heartbeat, HeartbeatTable, NOT_REPLICATED};
+use super::link::{Link, cluster_view, has_replica};
 use super::primary::Primary;
 use super::reading::reading;
 use super::topology::Server;
@@ -39,7 +40,8 @@ use crate::connection::ConnectionSource;
 ///
 /// On both servers the user needs `SELECT` on the table, and `REPLICATION CLIENT` (on MariaDB
 /// `SLAVE MONITOR`). A server waits at most 1 s for a lock on the table; no setting outlasts the
-/// query.
+/// query. Each statement on the table is a separate transaction, even if `autocommit` is off. A
+/// transaction that the service has left open on a connection of its pool is rolled back first.
 ///
 /// # Examples
 ///
@@ -62,6 +64,7 @@ pub struct MysqlHeartbeat {
     table: HeartbeatTable,
     writes: bool,
     is_multi_primary: bool,
+    is_indirect: bool,
     silence: Duration,
     seen: Mutex<Option<Seen>>,
     age: Mutex<HeartbeatAge>,
@@ -75,6 +78,8 @@ struct Seen {
     last: u64,
     /// When `last` was first seen.
     since: Instant,
+    /// The poll did not write its heartbeat, because the replica was not connected.
+    is_withheld: bool,
 }
 
 impl MysqlHeartbeat {
@@ -98,6 +103,7 @@ impl MysqlHeartbeat {
             writes: false,
             silence: Duration::from_secs(10),
             is_multi_primary: false,
+            is_indirect: false,
             seen: Mutex::default(),
             age: Mutex::default(),
         })
@@ -107,11 +113,31 @@ impl MysqlHeartbeat {
     /// `pt-heartbeat` runs. The lag is then as precise as the polls are frequent. The user needs
     /// `CREATE`, `INSERT` and `UPDATE` on the primary.
     ///
-    /// Nothing is written to a primary that is read-only, as it may have failed over. So configure
-    /// all servers to start with `read_only`. Otherwise an old primary that comes back gets a write
-    /// that its successor lacks.
+    /// A write would keep a former primary from following its successor. So the source writes only
+    /// to a writable primary that the replica is seen to follow, in one of these ways:
+    ///
+    /// | the replica | further privilege |
+    /// |---|---|
+    /// | is connected to the primary | |
+    /// | is connected to a replica of the primary | `REPLICATION SLAVE` on the primary; on MariaDB `REPLICATION MASTER ADMIN` |
+    /// | is in the same Galera cluster | |
+    /// | is in the same replication group | `SELECT` on `performance_schema.replication_group_members` |
+    ///
+    /// While the replica is not connected, its lag grows as if the heartbeats were written. Any
+    /// other setup needs [`indirect_replication`](Self::indirect_replication).
     pub fn enable_writes(mut self) -> Self {
         self.writes = true;
+        self
+    }
+
+    /// Declares that the primary's writes reach the replica by a path that the source cannot see.
+    /// Use it with [`enable_writes`](Self::enable_writes) for a target that Debezium or DMS feeds,
+    /// or for a cascade with several relays.
+    ///
+    /// The source then cannot notice a failover or a cutover. Stop it first, or configure all
+    /// servers to start with `read_only`.
+    pub fn indirect_replication(mut self) -> Self {
+        self.is_indirect = true;
         self
     }
 
@@ -130,11 +156,57 @@ impl MysqlHeartbeat {
         self
     }
 
+    /// Whether a write on the primary reaches the replica now. Fails if no path between them is
+    /// known.
+    async fn is_followed(&self, primary: &Server, link: Link) -> Result<bool, SourceError> {
+        let source = &self.primary.source;
+        let observed = match link {
+            Link::Interrupted => return Ok(false),
+            Link::Direct => return Ok(true),
+            _ if self.is_indirect => return Ok(true),
+            Link::Through(id) => {
+                if query_leader(&self.name, has_replica(source, primary, id)).await? {
+                    return Ok(true);
+                }
+                format!("the replica follows server {id}, which does not follow the primary")
+            }
+            Link::NoChannel => {
+                let view = cluster_view(&self.replica).await?;
+                if view.is_some() && view == query_leader(&self.name, cluster_view(source)).await? {
+                    return Ok(true);
+                }
+                "mysql is not a replica".to_owned()
+            }
+        };
+        Err(SourceError::new(format!(
+            "{observed}; no heartbeat is written without indirect_replication"
+        )))
+    }
+
+    /// Returns the heartbeat that follows `last`, and writes it if the primary `is_followed`.
+    async fn write_next(
+        &self,
+        primary: &Server,
+        last: Option<u64>,
+        is_followed: bool,
+    ) -> Result<u64, SourceError> {
+        let source = &self.primary.source;
+        if is_followed && last.is_none() {
+            self.table.create(source).await?;
+        }
+        let next = Heartbeat::next(source, last).await?;
+        if is_followed {
+            self.table.write(source, primary.id, &next).await?;
+        }
+        Ok(next.microseconds)
+    }
+
     /// Reads the primary's heartbeat, and writes the next one. Also returns the newest heartbeat.
     async fn beat(
         &self,
         primary: &Server,
         previous: Option<Seen>,
+        is_followed: bool,
     ) -> Result<(Seen, u64), SourceError> {
         let started = server::now();
         let read = self.table.read(&self.primary.source, primary.id);
@@ -144,9 +216,7 @@ impl MysqlHeartbeat {
         let newest = if !self.writes {
             written.ok_or_else(|| SourceError::new("the primary has no heartbeat"))?
         } else if primary.is_writable {
-            let write = self
-                .table
-                .write_next(&self.primary.source, primary.id, written);
+            let write = self.write_next(primary, written, is_followed);
             query_leader(&self.name, write).await?
         } else {
             return Err(SourceError::new(
@@ -154,15 +224,23 @@ impl MysqlHeartbeat {
             ));
         };
 
-        let last = written.unwrap_or(0);
-        let now = server::now();
         let previous = previous.filter(|seen| seen.primary_id == primary.id);
+        // A withheld heartbeat counts as written, so that the replica does not seem to be current.
+        let is_withheld = self.writes && !is_followed;
+        let last = if is_withheld || previous.is_some_and(|seen| seen.is_withheld) {
+            newest
+        } else {
+            written.unwrap_or(0)
+        };
+
+        let now = server::now();
         let unchanged = previous.filter(|seen| seen.last == last);
         let seen = Seen {
             primary_id: primary.id,
             first: previous.map_or(last, |seen| seen.first),
             last,
             since: unchanged.map_or(now, |seen| seen.since),
+            is_withheld,
         };
         *lock(&self.seen) = Some(seen);
 
@@ -227,18 +305,24 @@ impl LagSource for MysqlHeartbeat {
             return Err(SourceError::new("the primary is itself a replica").of_leader());
         }
 
-        let applied = self.table.read(&self.replica, primary.id).await?;
-        let beat = self.beat(&primary, previous).await;
-        let (seen, newest) = beat.map_err(SourceError::of_leader)?;
-
         // In a cascade any channel may carry the heartbeat. A node of a cluster has no channel.
         let channel = replica
             .channels
             .iter()
             .min_by_key(|channel| (channel.primary_id != primary.id, channel.runs()));
+        let applied = self.table.read(&self.replica, primary.id).await?;
+
+        let link = Link::new(channel, primary.id);
+        let can_write = self.writes && primary.is_writable;
+        let is_followed = can_write && self.is_followed(&primary, link).await?;
+        let beat = self.beat(&primary, previous, is_followed).await;
+        let (seen, newest) = beat.map_err(SourceError::of_leader)?;
+
         // After a restart of the service, the distance between two heartbeats may be its downtime.
         // So the replica gets one interval to apply, and the server's own value takes precedence.
-        let server_reports_lag = channel.is_some_and(|channel| channel.seconds_behind > Some(0));
+        let reported = channel.and_then(|channel| channel.seconds_behind);
+        let reported = reported.map(Duration::from_secs);
+        let server_reports_lag = reported > Some(Duration::ZERO);
         let reports_distance = !self.writes || (previous.is_some() && !server_reports_lag);
 
         // The replica may lack every write after its heartbeat.
@@ -246,7 +330,11 @@ impl LagSource for MysqlHeartbeat {
             applied.and_then(|heartbeat| lock(&self.age).complete_until(heartbeat));
         let age = complete_until.map(|instant| server::now().saturating_duration_since(instant));
         let sample = seen.sample(applied, reports_distance);
-        let sample = sample.map(|sample| sample.possible_lag(age.unwrap_or(Duration::MAX)));
+        let sample = sample.map(|sample| {
+            sample
+                .reported_lag(sample.reported_lag.max(reported))
+                .possible_lag(age.unwrap_or(Duration::MAX))
+        });
 
         let reading = match channel {
             Some(channel) => reading(&self.name, sample, channel, None),

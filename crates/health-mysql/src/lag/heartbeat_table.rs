@@ -16,9 +16,40 @@ const TIME: &str = "CAST(REPLACE(ts, 'T', ' ') AS DATETIME(6))";
 
 pub(super) const NOT_REPLICATED: &str = "no heartbeat of its primary has reached the replica yet";
 
+/// A time on the clock of the primary.
+pub(super) struct Heartbeat {
+    text: String,
+    pub(super) microseconds: u64,
+}
+
 /// Database and table, quoted.
 #[derive(Debug)]
 pub(super) struct HeartbeatTable(String);
+
+impl Heartbeat {
+    /// Reads the primary's clock. The result is always later than `last`, even if the clock went
+    /// back.
+    pub(super) async fn next(
+        primary: &ConnectionSource,
+        last: Option<u64>,
+    ) -> Result<Self, SourceError> {
+        let sql = format!(
+            "SELECT DATE_FORMAT(next, {FORMAT}), TIMESTAMPDIFF(MICROSECOND, '1970-01-01', next) \
+             FROM (SELECT GREATEST(UTC_TIMESTAMP(6), CAST('1970-01-01' AS DATETIME(6)) \
+             + INTERVAL {} MICROSECOND) AS next) one",
+            last.unwrap_or(0).saturating_add(1)
+        );
+        let answer = query(primary, &sql).await?;
+        let text: String = value(&answer, 0)?;
+        if !has_only_timestamp_characters(&text) {
+            return Err(unexpected_answer());
+        }
+        Ok(Self {
+            text,
+            microseconds: value(&answer, 1)?,
+        })
+    }
+}
 
 impl HeartbeatTable {
     pub(super) fn new(name: &str) -> Result<Self, InvalidSettings> {
@@ -62,42 +93,31 @@ impl HeartbeatTable {
             .ok_or_else(|| SourceError::new(NOT_REPLICATED))
     }
 
-    /// Writes the next heartbeat, and returns it. It is always later than the last one, even if the
-    /// clock went back.
-    pub(super) async fn write_next(
+    pub(super) async fn create(&self, primary: &ConnectionSource) -> Result<(), SourceError> {
+        let table = &self.0;
+        let create = format!(
+            "CREATE TABLE IF NOT EXISTS {table} (ts VARCHAR(26) NOT NULL, \
+             server_id INT UNSIGNED NOT NULL PRIMARY KEY)"
+        );
+        write(primary, &create).await
+    }
+
+    /// Writes the heartbeat of the primary with this `id`.
+    pub(super) async fn write(
         &self,
         primary: &ConnectionSource,
         id: u64,
-        last: Option<u64>,
-    ) -> Result<u64, SourceError> {
+        heartbeat: &Heartbeat,
+    ) -> Result<(), SourceError> {
         let table = &self.0;
-        if last.is_none() {
-            let create = format!(
-                "CREATE TABLE IF NOT EXISTS {table} (ts VARCHAR(26) NOT NULL, \
-                 server_id INT UNSIGNED NOT NULL PRIMARY KEY)"
-            );
-            write(primary, &create).await?;
-        }
-        let next = format!(
-            "SELECT DATE_FORMAT(next, {FORMAT}), TIMESTAMPDIFF(MICROSECOND, '1970-01-01', next) \
-             FROM (SELECT GREATEST(UTC_TIMESTAMP(6), CAST('1970-01-01' AS DATETIME(6)) \
-             + INTERVAL {} MICROSECOND) AS next) one",
-            last.unwrap_or(0).saturating_add(1)
-        );
-        let answer = query(primary, &next).await?;
-        let text: String = value(&answer, 0)?;
-        let next: u64 = value(&answer, 1)?;
-        if !has_only_timestamp_characters(&text) {
-            return Err(unexpected_answer());
-        }
+        let text = &heartbeat.text;
         // A literal is replicated correctly in every format of the binary log. `GREATEST` keeps a
         // later time of another writer.
         let insert = format!(
             "INSERT INTO {table} (ts, server_id) VALUES ('{text}', {id}) \
              ON DUPLICATE KEY UPDATE ts = GREATEST(ts, '{text}')"
         );
-        write(primary, &insert).await?;
-        Ok(next)
+        write(primary, &insert).await
     }
 }
 

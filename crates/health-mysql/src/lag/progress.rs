@@ -1,6 +1,7 @@
 //! Converts sets of transactions into positions.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use health_lag::Sample;
 
@@ -41,9 +42,16 @@ impl Progress {
             .received
             .as_ref()
             .map(|received| received.union(applied).count_in(leader));
-        Sample::new(leader.count(), applied.count_in(oldest))
-            .received(received)
-            .contiguous(self.complete.count())
+        let sample = Sample::new(leader.count(), applied.count_in(oldest)).received(received);
+        if replica.are_proven {
+            return sample.contiguous(self.complete.count());
+        }
+
+        // What the replica lacks is still evidence for an alert, but no read may rely on the rest.
+        sample
+            .contiguous(0)
+            .possible_lag(Duration::MAX)
+            .unproven(sample.behind() == 0)
     }
 
     fn record(&mut self, leader: &GtidSet) {
@@ -73,6 +81,7 @@ mod tests {
                 applied,
                 received: None,
                 are_from_primary: true,
+                are_proven: true,
             };
             let sample = progress.sample(&leader, &replica);
             assert!(progress.pending.len() <= MAX_SNAPSHOTS);
@@ -102,6 +111,7 @@ mod tests {
                 applied: set(applied),
                 received: None,
                 are_from_primary: true,
+                are_proven: true,
             };
             let sample = progress.sample(&set(leader), &replica);
             assert_eq!(sample.contiguous, Some(expected), "{applied}");

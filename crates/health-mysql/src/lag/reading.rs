@@ -1,7 +1,5 @@
 //! Adds the state of a replication channel to its positions.
 
-use std::time::Duration;
-
 use health_lag::{FollowerReading, Sample, SourceError};
 
 use crate::replication::Channel;
@@ -13,14 +11,10 @@ pub(super) fn reading(
     channel: &Channel,
     upstream: Option<&Channel>,
 ) -> FollowerReading {
-    let seconds = channel
-        .seconds_behind
-        .max(upstream.and_then(|upstream| upstream.seconds_behind));
     let sample = sample.map(|sample| {
         sample
             .unproven(sample.unproven || upstream.is_some())
             .stopped(!(channel.runs() && upstream.is_none_or(Channel::runs)))
-            .reported_lag(sample.reported_lag.max(seconds.map(Duration::from_secs)))
     });
     let mut reading = FollowerReading::new(name, sample)
         .detail("receives", channel.receives)

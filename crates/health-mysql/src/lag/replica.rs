@@ -1,9 +1,10 @@
 //! Measures the lag of a replica from its replication positions.
 
 use std::sync::Mutex;
+use std::time::Duration;
 
 use async_trait::async_trait;
-use health_checks::InvalidSettings;
+use health_checks::{InvalidSettings, server};
 use health_core::BoxError;
 use health_core::integration::lock;
 use health_core::integration::text::trim;
@@ -13,6 +14,7 @@ use super::heartbeat_table::HeartbeatTable;
 use super::primary::Primary;
 use super::progress::Progress;
 use super::reading::reading;
+use super::reported_lag::ReportedLag;
 use super::topology::Server;
 use super::transactions::{Gtids, Transactions};
 use crate::connection::ConnectionSource;
@@ -20,6 +22,7 @@ use crate::replication::Channel;
 
 const SHARED_DOMAIN: &str = "it and its primary follow each other and are writable in one GTID domain; \
     give them distinct values of gtid_domain_id, or set read_only on the replica";
+const DOUBTFUL: &str = "its GTIDs do not prove that it has the transactions of its primary";
 
 /// A lag source for one replication channel of a replica. It compares global transaction ids
 /// (GTIDs), so it writes nothing and needs no table.
@@ -52,6 +55,9 @@ pub struct MysqlReplica {
     channel: Option<String>,
     heartbeat: Option<Result<HeartbeatTable, InvalidSettings>>,
     progress: Mutex<Progress>,
+    reported: Mutex<ReportedLag>,
+    /// The reports of a primary that is itself a replica.
+    reported_upstream: Mutex<ReportedLag>,
 }
 
 impl MysqlReplica {
@@ -65,10 +71,11 @@ impl MysqlReplica {
     /// MariaDB needs `MASTER_USE_GTID` for that. MySQL needs `gtid_mode=ON` on both servers.
     /// Transactions that only the replica has do not count.
     ///
-    /// There is one exception, on MariaDB with `MASTER_USE_GTID=current_pos` and without the
-    /// primary. Until the replica has applied a transaction that its primary wrote, its local
-    /// writes count as progress, and [`wait_for`](health_lag::Follower::wait_for) can allow a stale
-    /// read. Set the [primary](Self::primary) to prevent that.
+    /// MariaDB's sequence numbers can repeat, as after `RESET MASTER` or if several servers write
+    /// in one domain. While they are in doubt, no read is routed to the replica and
+    /// [`wait_for`](health_lag::Follower::wait_for) waits. After a failover, that lasts at most
+    /// until the replica has applied a transaction that its new primary wrote. Without the primary,
+    /// the source cannot see a reset of that server until the replica reconnects.
     ///
     /// Without GTIDs the lag is a lower bound: the server's own `Seconds_Behind_Source`, or the age
     /// of a [heartbeat](Self::heartbeat).
@@ -81,6 +88,8 @@ impl MysqlReplica {
             channel: None,
             heartbeat: None,
             progress: Mutex::default(),
+            reported: Mutex::default(),
+            reported_upstream: Mutex::default(),
         }
     }
 
@@ -126,7 +135,7 @@ impl MysqlReplica {
         replica: &Server,
         channel: &Channel,
     ) -> Result<Sample, SourceError> {
-        let Some(gtids) = Gtids::query(&self.replica, &replica.version).await? else {
+        let Some(gtids) = Gtids::query(&self.replica, replica).await? else {
             return Ok(sample_without_positions(channel));
         };
         let found = Transactions::find(replica, channel, &gtids, None)?;
@@ -146,13 +155,14 @@ impl MysqlReplica {
             .unproven(true))
     }
 
+    /// Also returns why the GTIDs give only a lower bound, if the servers have any.
     async fn sample_with_primary(
         &self,
         replica: &Server,
         channel: &Channel,
         primary: &Server,
         source: &ConnectionSource,
-    ) -> Result<Sample, SourceError> {
+    ) -> Result<(Sample, Option<&'static str>), SourceError> {
         replica.check_is_not(primary)?;
         if !primary.has_binlog {
             let error = SourceError::new("the primary writes no binary log");
@@ -160,14 +170,14 @@ impl MysqlReplica {
         }
         if replica.shares_domain_with(primary) {
             check_follows(channel, primary)?;
-            return Ok(sample_without_positions(channel));
+            return Ok((sample_without_positions(channel), Some(SHARED_DOMAIN)));
         }
 
-        let applied = Gtids::query(&self.replica, &replica.version).await?;
-        let written = query_leader(&self.name, Gtids::query(source, &primary.version)).await?;
+        let applied = Gtids::query(&self.replica, replica).await?;
+        let written = query_leader(&self.name, Gtids::query(source, primary)).await?;
         let Some((applied, written)) = applied.zip(written) else {
             check_follows(channel, primary)?;
-            return Ok(sample_without_positions(channel));
+            return Ok((sample_without_positions(channel), None));
         };
 
         let found = Transactions::find(replica, channel, &applied, Some(&written))?;
@@ -176,10 +186,17 @@ impl MysqlReplica {
             check_follows(channel, primary)?;
         }
 
-        let mut progress = lock(&self.progress);
-        Ok(progress
-            .sample(&written.written(), &found)
-            .epoch(primary.id))
+        let sample = lock(&self.progress).sample(&written.written(), &found);
+        let remark = sample.unproven.then_some(DOUBTFUL);
+        Ok((sample.epoch(primary.id), remark))
+    }
+
+    /// The lag that the servers report, as far as it is plausible.
+    fn reported_lag(&self, channel: &Channel, upstream: Option<&Channel>) -> Option<Duration> {
+        let now = server::now();
+        let own = lock(&self.reported).observe(channel, now);
+        let mut reported_upstream = lock(&self.reported_upstream);
+        own.max(upstream.and_then(|upstream| reported_upstream.observe(upstream, now)))
     }
 }
 
@@ -213,15 +230,13 @@ impl LagSource for MysqlReplica {
 
         let channel = replica.channel(self.channel.as_deref())?;
         let mut remark = None;
-        let (mut sample, upstream) = match &self.primary {
+        let (sample, upstream) = match &self.primary {
             Some(connection) => {
                 let primary = query_leader(&self.name, connection.query()).await?;
-                let sample = self
+                let (sample, doubt) = self
                     .sample_with_primary(&replica, channel, &primary, &connection.source)
                     .await?;
-                remark = replica
-                    .shares_domain_with(&primary)
-                    .then_some(SHARED_DOMAIN);
+                remark = doubt;
                 let upstream = primary
                     .upstream(&replica)
                     .filter(|_| !self.is_multi_primary);
@@ -233,10 +248,16 @@ impl LagSource for MysqlReplica {
             None => (self.sample_alone(&replica, channel).await?, None),
         };
 
+        let mut reported = self.reported_lag(channel, upstream.as_ref());
+        if !sample.unproven && upstream.is_none() {
+            // The value counts only for a lag from before the first poll, which has no history.
+            reported = channel.seconds_behind.map(Duration::from_secs);
+        }
         if let Some(table) = heartbeat {
             let others = replica.other_primaries(channel);
-            sample = sample.reported_lag(table.age(&self.replica, &others).await?);
+            reported = reported.max(Some(table.age(&self.replica, &others).await?));
         }
+        let sample = sample.reported_lag(reported);
 
         let mut reading = reading(&self.name, Ok(sample), channel, upstream.as_ref());
         // The cause of a lag is more urgent.

@@ -2,12 +2,15 @@
 
 use health_lag::SourceError;
 
-use super::gtid_position::GtidPosition;
 use super::gtid_set::GtidSet;
+use super::mariadb_gtids::{MariadbGtids, position};
 use super::query::{query, unexpected_answer, value};
 use super::topology::Server;
 use crate::connection::ConnectionSource;
 use crate::replication::{Channel, is_mariadb};
+
+/// The errors with which MariaDB and MySQL report that the primary has refused their position.
+const REFUSED: [u64; 2] = [1236, 13114];
 
 /// The GTID variables of a server.
 pub(super) enum Gtids {
@@ -16,28 +19,15 @@ pub(super) enum Gtids {
     Mariadb(MariadbGtids),
 }
 
-pub(super) struct MariadbGtids {
-    written: GtidPosition,
-    replicated: GtidPosition,
-    /// The last transaction of each server in each domain, written or replicated.
-    history: GtidPosition,
-}
-
 impl Gtids {
     /// `None` unless all transactions have ids.
     pub(super) async fn query(
         source: &ConnectionSource,
-        version: &str,
+        server: &Server,
     ) -> Result<Option<Self>, SourceError> {
-        if is_mariadb(version) {
-            let sql = "SELECT @@global.gtid_binlog_pos, @@global.gtid_slave_pos, \
-                CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos)";
-            let row = query(source, sql).await?;
-            return Ok(Some(Self::Mariadb(MariadbGtids {
-                written: position(&value::<String>(&row, 0)?)?,
-                replicated: position(&value::<String>(&row, 1)?)?,
-                history: position(&value::<String>(&row, 2)?)?,
-            })));
+        if is_mariadb(&server.version) {
+            let gtids = MariadbGtids::query(source, server).await?;
+            return Ok(Some(Self::Mariadb(gtids)));
         }
 
         let row = query(source, "SELECT @@global.gtid_mode, @@global.gtid_executed").await?;
@@ -51,7 +41,7 @@ impl Gtids {
     pub(super) fn written(&self) -> GtidSet {
         match self {
             Self::Mysql(executed) => executed.clone(),
-            Self::Mariadb(gtids) => gtids.written.transactions(),
+            Self::Mariadb(gtids) => gtids.logged.transactions(),
         }
     }
 }
@@ -63,6 +53,9 @@ pub(super) struct Transactions {
     pub(super) received: Option<GtidSet>,
     /// The primary has all of them.
     pub(super) are_from_primary: bool,
+    /// The GTIDs in `applied` are known to mean the same transactions as on the primary. Otherwise
+    /// the replica may lack some of them.
+    pub(super) are_proven: bool,
 }
 
 impl Transactions {
@@ -72,7 +65,7 @@ impl Transactions {
         replica: &Gtids,
         primary: Option<&Gtids>,
     ) -> Result<Self, SourceError> {
-        match (replica, primary) {
+        let mut found = match (replica, primary) {
             (Gtids::Mysql(replica), None) => Self::of_mysql(channel, replica, None),
             (Gtids::Mysql(replica), Some(Gtids::Mysql(primary))) => {
                 Self::of_mysql(channel, replica, Some(primary))
@@ -85,7 +78,12 @@ impl Transactions {
                 "the GTIDs of MySQL and MariaDB are not comparable; use MysqlHeartbeat",
             )
             .permanent(true)),
+        }?;
+        // A primary that was reset uses its GTIDs again.
+        if channel.error.is_some_and(|error| REFUSED.contains(&error)) {
+            found.are_proven = false;
         }
+        Ok(found)
     }
 
     fn of_mysql(
@@ -97,6 +95,9 @@ impl Transactions {
         Ok(Self {
             are_from_primary: primary
                 .is_some_and(|primary| primary.contains(executed) && primary.contains(&received)),
+            // A connected replica can be ahead of a commit, but its primary has accepted its GTIDs.
+            are_proven: channel.receives
+                || primary.is_none_or(|primary| primary.contains(&received)),
             applied: executed.clone(),
             received: Some(received),
         })
@@ -110,7 +111,7 @@ impl Transactions {
     ) -> Result<Self, SourceError> {
         let received = position(channel.received_gtids.as_deref().unwrap_or_default())?;
         let (leader, history) = primary.map_or((&received, &received), |primary| {
-            (&primary.written, &primary.history)
+            (&primary.last, &primary.history)
         });
 
         // Sequence numbers from another history would pass for progress.
@@ -143,11 +144,26 @@ impl Transactions {
             own = own.not_beyond(leader);
         }
 
+        let mut applied = replica.replicated.transactions().union(&own.transactions());
+        let are_proven = match primary {
+            Some(primary) => {
+                let proven = replica.proven(primary);
+                applied = applied
+                    .union(&proven)
+                    .union(&replica.finished_domains(primary));
+                let claimed = applied.count_in(&primary.logged.transactions());
+                proven.count() == claimed && replica.shares_start_with(primary)
+            }
+            // Only a transaction that the primary wrote is known to be in its log.
+            None => from_primary.transactions().contains(&applied),
+        };
+
         let unknown = foreign
             .transactions()
             .union(&received.missing_in(history).transactions());
         Ok(Self {
-            applied: replica.replicated.transactions().union(&own.transactions()),
+            applied,
+            are_proven,
             received: channel
                 .received_gtids
                 .is_some()
@@ -157,10 +173,6 @@ impl Transactions {
     }
 }
 
-pub(super) fn position(text: &str) -> Result<GtidPosition, SourceError> {
-    GtidPosition::parse(text).ok_or_else(unexpected_answer)
-}
-
 pub(super) fn set(text: &str) -> Result<GtidSet, SourceError> {
     GtidSet::parse(text).ok_or_else(unexpected_answer)
 }
@@ -168,13 +180,14 @@ pub(super) fn set(text: &str) -> Result<GtidSet, SourceError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lag::mariadb_gtids::tests::gtids;
 
-    fn mariadb((written, replicated): (&str, &str)) -> Gtids {
-        Gtids::Mariadb(MariadbGtids {
-            written: position(written).unwrap(),
-            replicated: position(replicated).unwrap(),
-            history: position(&format!("{written},{replicated}")).unwrap(),
-        })
+    fn mariadb(id: u64, (logged, replicated): (&str, &str)) -> Gtids {
+        let server = Server {
+            id,
+            ..Server::default()
+        };
+        Gtids::Mariadb(gtids(&server, logged, replicated))
     }
 
     /// Server 2 follows server 1 by `current_pos`.
@@ -201,7 +214,7 @@ mod tests {
                 ..Server::default()
             };
 
-            let found = Transactions::find(&server, &channel, &mariadb(replica), None).unwrap();
+            let found = Transactions::find(&server, &channel, &mariadb(2, replica), None).unwrap();
             assert_eq!(found.applied.count(), expected, "{received} {replica:?}");
         }
     }
@@ -236,11 +249,11 @@ mod tests {
                 ..Server::default()
             };
 
-            let primary = mariadb(primary);
+            let primary = mariadb(1, primary);
             let found = match Transactions::find(
                 &server,
                 &channel(&1),
-                &mariadb(replica),
+                &mariadb(2, replica),
                 Some(&primary),
             ) {
                 Ok(found) => found.applied.count_in(&primary.written()).to_string(),

@@ -2,8 +2,9 @@
 
 use health_lag::{Position, SourceError};
 
+use super::mariadb_gtids::position;
 use super::query::{deadline, source_error, value};
-use super::transactions::{position, set};
+use super::transactions::set;
 use crate::connection::{ConnectionSource, READ_ONLY, is_off};
 
 /// Returns a position that covers all transactions committed on `primary` so far, for
@@ -49,7 +50,7 @@ pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Posi
     // executes only the first comment, and MySQL only the second.
     let sql = format!(
         "SELECT {READ_ONLY}, @@global.server_id \
-         /*M! , @@global.gtid_binlog_pos, 'MariaDB' */ \
+         /*M! , @@global.gtid_binlog_state, 'MariaDB' */ \
          /*!50700 , @@global.gtid_executed, @@global.gtid_mode */"
     );
     // Without a login that explains a wait, because each request of a busy service would open one.

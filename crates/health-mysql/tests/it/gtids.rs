@@ -1,0 +1,243 @@
+//! GTIDs that may belong to another history prove nothing, while those of an ordinary failover do.
+
+use std::time::Duration;
+
+use health_core::Health;
+use health_lag::{LagMonitor, Position, Sample};
+use health_mysql::lag::{MysqlReplica, write_position};
+use health_testkit::harness::WAIT_LIMIT;
+use health_testkit::lag::Polled;
+use health_testkit::mysql::{admin, follow, mariadb_or_mysql, start_with};
+use health_testkit::server::Server;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row};
+use tokio::time::{sleep, timeout};
+
+use crate::lag::{by_gtid, by_gtid_alone, load, root, run};
+use crate::topology::{on, pair, server};
+
+/// What a new monitor allows.
+#[derive(Debug, PartialEq, Eq)]
+struct Allowed {
+    is_routed: bool,
+    wait_passes: bool,
+}
+
+const NOTHING: Allowed = Allowed {
+    is_routed: false,
+    wait_passes: false,
+};
+const EVERYTHING: Allowed = Allowed {
+    is_routed: true,
+    wait_passes: true,
+};
+
+async fn allowed(source: MysqlReplica, written: Position) -> Allowed {
+    let health = Health::new();
+    let monitor = LagMonitor::new(&health).unwrap();
+    let mut polls = monitor.poll("p", source).start().unwrap();
+    health.start().unwrap();
+    polls.next().await.unwrap();
+
+    let within = monitor.followers_within(Duration::from_secs(600));
+    let follower = monitor.follower("r").unwrap();
+    let wait = follower.wait_for(written, Duration::from_millis(100)).await;
+    health.stop().await;
+    Allowed {
+        is_routed: within.is_ok_and(|followers| !followers.is_empty()),
+        wait_passes: wait.is_ok(),
+    }
+}
+
+fn alone(replica: &Server) -> MysqlReplica {
+    MysqlReplica::new("r", root(replica))
+}
+
+fn compared(replica: &Server, primary: &Server) -> MysqlReplica {
+    alone(replica).primary(root(primary)).multi_primary()
+}
+
+async fn write(primary: &Server, transactions: u32) -> Position {
+    load(&mut admin(primary.port).await, transactions).await;
+    write_position(root(primary)).await.unwrap()
+}
+
+async fn assert_lacks(replica: &Server, primary: &Server, written: Position) {
+    for source in [compared(replica, primary), alone(replica)] {
+        assert_eq!(allowed(source, written).await, NOTHING);
+    }
+}
+
+async fn assert_proven(replica: &Server, primary: &Server, written: Position) {
+    let is_proven = |sample: &Sample| sample.behind() == 0 && !sample.unproven && !sample.stopped;
+    let source = Polled::new("r", compared(replica, primary));
+    source.sample("a proof", is_proven).await;
+    let allowed = allowed(compared(replica, primary), written).await;
+    assert_eq!(allowed, EVERYTHING);
+}
+
+/// Keeps a replica from applying a write to the `gate` table, and everything after it, for as long
+/// as the returned connection is open. Other writes on the replica succeed.
+async fn close_gate(replica: &Server) -> Conn {
+    let mut gate = admin(replica.port).await;
+    run(&mut gate, "LOCK TABLES service.gate READ").await;
+    gate
+}
+
+const CREATE_GATE: &str = "CREATE TABLE service.gate (id int)";
+const PASS_GATE: &str = "INSERT INTO service.gate VALUES (1)";
+
+/// Waits until `server` has replicated everything in the log of `origin`.
+async fn replicated(server: &Server, origin: &Server) {
+    let mut on_origin = admin(origin.port).await;
+    let last = on_origin.query_first("SELECT @@gtid_binlog_pos").await;
+    let last: String = last.unwrap().unwrap();
+    let wait = format!("SELECT MASTER_GTID_WAIT('{last}', 60)");
+    let reached = admin(server.port).await.query_first(wait).await;
+    assert_eq!(reached.unwrap(), Some(0));
+}
+
+/// Waits until the primary has chosen where the replica starts. The IO thread runs before that.
+async fn streams(replica: &Server) {
+    let mut connection = admin(replica.port).await;
+    let named_file = async {
+        loop {
+            let status = connection.query_first("SHOW SLAVE STATUS").await;
+            let status: Row = status.unwrap().unwrap();
+            let file: String = status.get("Master_Log_File").unwrap();
+            if !file.is_empty() {
+                break;
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(WAIT_LIMIT, named_file).await.unwrap();
+}
+
+async fn promote(successor: &Server, replica: &Server) {
+    on(successor, "STOP REPLICA; RESET REPLICA ALL").await;
+    on(replica, "STOP REPLICA").await;
+}
+
+/// The servers log only their own writes, which is MariaDB's default.
+#[tokio::test]
+async fn on_mariadb_a_failover_is_proven_unless_the_successor_was_reset() {
+    let [first, second, replica] = [1, 2, 3].map(|id| start_with(id, &["--max-connections=50"]));
+    on(&first, "CREATE DATABASE service").await;
+    on(&first, CREATE_GATE).await;
+    write(&first, 20).await;
+    for server in [&second, &replica] {
+        follow(server, &first, "").await;
+        replicated(server, &first).await;
+    }
+
+    // An ordinary failover is proven before the first write, and after it.
+    promote(&second, &replica).await;
+    follow(&replica, &second, "").await;
+    let idle = write_position(root(&second)).await.unwrap();
+    assert_proven(&replica, &second, idle).await;
+    follow(&first, &second, "").await;
+    by_gtid(&first, &second).caught_up().await;
+    let written = write(&second, 1).await;
+    for server in [&first, &replica] {
+        assert_proven(server, &second, written).await;
+        assert!(allowed(alone(server), written).await.wait_passes);
+    }
+
+    // The server skips what it has written between its reset and the replica's connection.
+    promote(&first, &replica).await;
+    on(&first, "RESET MASTER").await;
+    let skipped = write(&first, 2).await;
+    follow(&replica, &first, "").await;
+    streams(&replica).await;
+    assert_lacks(&replica, &first, skipped).await;
+    let source = by_gtid(&replica, &first);
+    assert!(source.remarked("do not prove").await.unproven);
+
+    // The new numbers pass the old ones.
+    let gate = close_gate(&replica).await;
+    on(&first, PASS_GATE).await;
+    let written = write(&first, 1).await;
+    write(&first, 40).await;
+    assert_lacks(&replica, &first, written).await;
+    assert!(source.reading().await.unwrap().sample.unwrap().behind() > 0);
+
+    gate.disconnect().await.unwrap();
+    assert_proven(&replica, &first, written).await;
+}
+
+#[tokio::test]
+async fn on_mariadb_writes_that_return_through_a_ring_are_not_progress() {
+    let (primary, replica) = pair().await;
+    on(&primary, CREATE_GATE).await;
+    write(&primary, 1).await;
+    let third = server(3);
+    follow(&third, &replica, "").await;
+    replicated(&third, &primary).await;
+
+    // The superuser writes despite `read_only`.
+    on(&replica, "SET GLOBAL read_only = 1").await;
+    for (upstream, on_primary, on_replica) in [(&third, 1, 20), (&replica, 20, 1)] {
+        on(&primary, "STOP REPLICA").await;
+        follow(&primary, upstream, "").await;
+        streams(&primary).await;
+        let written = write(&primary, 1).await;
+        assert_proven(&replica, &primary, written).await;
+
+        let gate = close_gate(&replica).await;
+        on(&primary, PASS_GATE).await;
+        let written = write(&primary, on_primary).await;
+        load(&mut admin(replica.port).await, on_replica).await;
+        replicated(&primary, &replica).await;
+        let later = write_position(root(&primary)).await.unwrap();
+        for position in [written, later] {
+            assert_lacks(&replica, &primary, position).await;
+        }
+
+        gate.disconnect().await.unwrap();
+        assert_proven(&replica, &primary, later).await;
+    }
+}
+
+#[tokio::test]
+async fn on_mariadb_local_writes_of_a_former_primary_are_not_progress() {
+    let (former, successor) = pair().await;
+    on(&former, CREATE_GATE).await;
+    let written = write(&former, 1).await;
+    assert_proven(&successor, &former, written).await;
+    promote(&successor, &former).await;
+    follow(&former, &successor, "").await;
+    streams(&former).await;
+    let idle = write_position(root(&successor)).await.unwrap();
+    assert_proven(&former, &successor, idle).await;
+
+    let gate = close_gate(&former).await;
+    write(&former, 20).await;
+    on(&successor, PASS_GATE).await;
+    let written = write_position(root(&successor)).await.unwrap();
+    assert_lacks(&former, &successor, written).await;
+
+    gate.disconnect().await.unwrap();
+    assert_proven(&former, &successor, written).await;
+    assert!(allowed(alone(&former), written).await.wait_passes);
+}
+
+#[tokio::test]
+async fn a_replica_that_its_reset_primary_refuses_is_not_current() {
+    let (primary, replica) = pair().await;
+    let written = write(&primary, 20).await;
+    assert_proven(&replica, &primary, written).await;
+
+    on(&replica, "STOP REPLICA").await;
+    let reset = mariadb_or_mysql("RESET MASTER", "RESET BINARY LOGS AND GTIDS");
+    on(&primary, reset).await;
+    let written = write(&primary, 1).await;
+    assert_eq!(
+        allowed(compared(&replica, &primary), written).await,
+        NOTHING
+    );
+
+    on(&replica, "START REPLICA").await;
+    by_gtid_alone(&replica).remarked("after error").await;
+    assert_lacks(&replica, &primary, written).await;
+}

@@ -1,0 +1,170 @@
+//! When a heartbeat is written, and that it is committed.
+
+use health_lag::LagSource;
+use health_mysql::ConnectionSource;
+use health_mysql::lag::MysqlHeartbeat;
+use health_testkit::lag::Polled;
+use health_testkit::mysql::{admin, follow, mariadb_or_mysql, stop};
+use health_testkit::server::Server;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Pool, Row};
+
+use crate::check::sqlx;
+use crate::lag::{by_gtid, heartbeat, root};
+use crate::topology::{on, pair, server};
+
+async fn gtids(server: &Server) -> String {
+    let sql = mariadb_or_mysql("SELECT @@gtid_binlog_pos", "SELECT @@gtid_executed");
+    let gtids = admin(server.port).await.query_first(sql).await;
+    gtids.unwrap().unwrap()
+}
+
+fn writer(replica: &Server, primary: &Server) -> Polled {
+    Polled::new("r", heartbeat(replica, primary).enable_writes())
+}
+
+/// Waits until the replica has a heartbeat that is written from now on.
+async fn assert_beats(source: &Polled) {
+    let first = source.caught_up().await;
+    source
+        .sample("a heartbeat", |sample| sample.applied > first.leader)
+        .await;
+}
+
+#[tokio::test]
+async fn a_heartbeat_is_written_only_while_the_replica_follows() {
+    let (mut former, successor) = pair().await;
+    let leaf = server(3);
+    follow(&leaf, &successor, "").await;
+    let direct = writer(&successor, &former);
+    let cascaded = writer(&leaf, &former);
+
+    // A primary that only restarts gets its heartbeats again.
+    stop(&mut former);
+    former.restart();
+    admin(former.port).await.disconnect().await.unwrap();
+    on(&successor, "STOP REPLICA; START REPLICA").await;
+    assert_beats(&direct).await;
+    assert_beats(&cascaded).await;
+    by_gtid(&successor, &former).caught_up().await;
+
+    // The promoted replica keeps its stopped channel at first.
+    stop(&mut former);
+    on(&successor, "STOP REPLICA; CREATE DATABASE promoted").await;
+    former.restart();
+    let before = gtids(&former).await;
+    for source in [&direct, &writer(&successor, &former)] {
+        let first = source.remarked("replication is stopped").await;
+        let second = source.remarked("replication is stopped").await;
+        assert_eq!(gtids(&former).await, before);
+        assert!(second.stopped && second.behind() > first.behind());
+    }
+    cascaded.unknown("which does not follow the primary").await;
+    on(&successor, "RESET REPLICA ALL").await;
+    direct.unknown("is not a replica").await;
+    assert_eq!(gtids(&former).await, before);
+
+    follow(&former, &successor, "").await;
+    assert_beats(&writer(&former, &successor)).await;
+
+    // A target that another tool feeds has no channel.
+    on(&leaf, "STOP REPLICA; RESET REPLICA ALL").await;
+    let before = gtids(&successor).await;
+    writer(&leaf, &successor).unknown("is not a replica").await;
+    assert_eq!(gtids(&successor).await, before);
+    let fed = heartbeat(&leaf, &successor).enable_writes();
+    fed.indirect_replication().poll().await.unwrap();
+    assert_ne!(gtids(&successor).await, before);
+}
+
+/// A client without a feature. Its pool does not reset a session.
+fn custom(pool: &Pool) -> ConnectionSource {
+    ConnectionSource::from_fn(pool.clone(), async |pool: Pool, sql: String| {
+        let convert = |row: Row| {
+            let columns = row.columns_ref().iter().enumerate();
+            columns
+                .map(|(at, column)| (column.name_str().into(), row.get(at).flatten()))
+                .collect()
+        };
+        Ok(pool.get_conn().await?.query_map(sql, convert).await?)
+    })
+}
+
+/// Each kind of pool, with a single connection.
+struct Pools {
+    sqlx: ::sqlx::MySqlPool,
+    mysql_async: Pool,
+}
+
+impl Pools {
+    fn new(server: &Server) -> Self {
+        let url = format!("mysql://root@127.0.0.1:{}/service", server.port);
+        let options = "pool_min=1&pool_max=1&reset_connection=false";
+        Self {
+            sqlx: sqlx(&url, 1),
+            mysql_async: Pool::from_url(format!("{url}?{options}")).unwrap(),
+        }
+    }
+
+    fn sources(&self) -> [ConnectionSource; 3] {
+        [
+            self.sqlx.clone().into(),
+            self.mysql_async.clone().into(),
+            custom(&self.mysql_async),
+        ]
+    }
+
+    async fn run(&self, sql: &'static str) {
+        ::sqlx::raw_sql(sql).execute(&self.sqlx).await.unwrap();
+        let mut connection = self.mysql_async.get_conn().await.unwrap();
+        connection.query_drop(sql).await.unwrap();
+    }
+
+    async fn assert_idle_without_autocommit(&self) {
+        // This fails in a transaction.
+        self.run("SET TRANSACTION READ WRITE").await;
+
+        let sql = "SELECT @@autocommit = 0";
+        let query = ::sqlx::query_scalar::<_, bool>(sql);
+        assert!(query.fetch_one(&self.sqlx).await.unwrap());
+        let mut connection = self.mysql_async.get_conn().await.unwrap();
+        assert_eq!(connection.query_first(sql).await.unwrap(), Some(true));
+    }
+}
+
+#[tokio::test]
+async fn a_heartbeat_commits_without_autocommit_and_leaves_the_session_as_it_was() {
+    let (primary, replica) = pair().await;
+    on(&primary, "CREATE TABLE service.abandoned (id int)").await;
+    for server in [&primary, &replica] {
+        on(
+            server,
+            "SET GLOBAL autocommit = 0, GLOBAL completion_type = 'CHAIN'",
+        )
+        .await;
+    }
+    let writer = |replica, primary| {
+        let source = MysqlHeartbeat::new("r", replica, primary, "service.heartbeat");
+        Polled::new("r", source.unwrap().enable_writes())
+    };
+
+    let dedicated = writer(root(&replica), root(&primary));
+    assert_beats(&dedicated).await;
+
+    let of_replica = Pools::new(&replica);
+    let of_primary = Pools::new(&primary);
+    for (replica, primary) in of_replica.sources().into_iter().zip(of_primary.sources()) {
+        assert_beats(&writer(replica, primary)).await;
+        of_replica.assert_idle_without_autocommit().await;
+        of_primary.assert_idle_without_autocommit().await;
+    }
+
+    // What the service has not committed is not committed with a heartbeat.
+    for (replica, primary) in of_replica.sources().into_iter().zip(of_primary.sources()) {
+        of_primary.run("INSERT INTO abandoned VALUES (1)").await;
+        assert_beats(&writer(replica, primary)).await;
+    }
+    let mut operator = admin(primary.port).await;
+    let rows = operator.query_first("SELECT COUNT(*) FROM service.abandoned");
+    assert_eq!(rows.await.unwrap(), Some(0));
+}
