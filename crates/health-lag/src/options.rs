@@ -90,8 +90,11 @@ impl LagOptions {
         self
     }
 
-    /// Sets the [backlog](Self::warning_backlog) at which the level becomes critical. By default
-    /// there is no such limit.
+    /// Sets the [backlog](Self::warning_backlog) at which the level becomes critical.
+    ///
+    /// By default only a PostgreSQL slot has such a limit: half of `max_slot_wal_keep_size`, if the
+    /// server sets it. That also replaces a limit which is above `max_slot_wal_keep_size`, because
+    /// the slot would lose its log first.
     pub fn critical_backlog(mut self, size: u64) -> Self {
         self.critical_backlog = Some(size);
         self

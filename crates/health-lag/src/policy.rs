@@ -78,13 +78,14 @@ impl LagPolicy {
         Ok(policy)
     }
 
-    /// The critical limit if `backlog` has reached it, or else the warning limit if it has reached
-    /// that.
-    pub(crate) fn backlog_limit_reached(&self, backlog: u64) -> Option<u64> {
-        [self.critical_backlog, self.warning_backlog]
-            .into_iter()
-            .flatten()
-            .find(|limit| backlog >= *limit)
+    /// The critical backlog of a follower whose leader drops its log beyond `max_retained`. A
+    /// configured limit above that would be reached only after the loss.
+    pub(crate) fn critical_backlog(&self, max_retained: Option<u64>) -> Option<u64> {
+        let Some(max_retained) = max_retained else {
+            return self.critical_backlog;
+        };
+        let reachable = self.critical_backlog.filter(|own| *own <= max_retained);
+        Some(reachable.unwrap_or(max_retained.div_ceil(2)))
     }
 
     /// Lags that differ by less than this count as equal in a forecast, in seconds.
@@ -192,6 +193,24 @@ mod tests {
             ),
         ] {
             assert!(error.contains(word), "{error}");
+        }
+    }
+
+    #[test]
+    fn half_of_what_the_leader_retains_is_critical_unless_an_own_limit_comes_in_time() {
+        for (own, max_retained, expected) in [
+            (None, None, None),
+            (Some(70), None, Some(70)),
+            (None, Some(100), Some(50)),
+            (Some(10), Some(100), Some(10)),
+            (Some(100), Some(100), Some(100)),
+            (Some(101), Some(100), Some(50)),
+        ] {
+            let policy = LagPolicy {
+                critical_backlog: own,
+                ..LagPolicy::default()
+            };
+            assert_eq!(policy.critical_backlog(max_retained), expected, "{own:?}");
         }
     }
 

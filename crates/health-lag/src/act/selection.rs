@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::act::wait::{FASTEST_POLL, UnprovableLag};
-use crate::measure::sample::Evidence;
 use crate::monitor::LagMonitor;
 use crate::monitor::follower::{Follower, Snapshot};
 use crate::name::{numbered_name, valid_name};
@@ -23,8 +22,8 @@ impl LagMonitor {
     /// # Errors
     ///
     /// Fails while the source of a follower cannot prove its lag. That is permanent if the source
-    /// does not know the primary, but it can also happen during a MySQL switchover. So read from
-    /// the leader instead of failing the request.
+    /// does not know the primary, or the subscriber of a PostgreSQL slot. It can also happen during
+    /// a MySQL switchover, so read from the leader instead of failing the request.
     ///
     /// # Examples
     ///
@@ -104,9 +103,12 @@ impl Selection {
         self.request_poll(limit / 4);
         let mut within = Vec::new();
         for follower in self.followers() {
-            if let Some(snapshot) = follower.snapshot()
-                && is_within(&snapshot, limit)?
-            {
+            let Some(Snapshot { status, .. }) = follower.snapshot() else {
+                continue;
+            };
+            UnprovableLag::check_bound(&status)?;
+            UnprovableLag::check_data(&status)?;
+            if status.lag_at_most.is_some_and(|bound| bound <= limit) {
                 within.push(follower);
             }
         }
@@ -139,15 +141,4 @@ impl Selection {
             .shared
             .request_poll(|leader| self.has_leader(Some(leader)), interval);
     }
-}
-
-/// Whether the lag is at most `limit`, even if the follower has applied nothing since its last
-/// sample.
-pub(crate) fn is_within(snapshot: &Snapshot, limit: Duration) -> Result<bool, UnprovableLag> {
-    let status = &snapshot.status;
-    if status.evidence == Some(Evidence::Unprovable) {
-        let follower = status.follower.clone();
-        return Err(UnprovableLag { follower });
-    }
-    Ok(status.lag_at_most.is_some_and(|bound| bound <= limit))
 }

@@ -7,7 +7,9 @@ use health_core::integration::debug_as_sentence;
 use health_core::model::Lifecycle;
 use tokio::time::timeout;
 
+use crate::measure::sample::Evidence;
 use crate::monitor::shared::Shared;
+use crate::monitor::status::FollowerStatus;
 
 /// The shortest interval at which callers can have a source polled.
 pub(crate) const FASTEST_POLL: Duration = Duration::from_millis(10);
@@ -61,16 +63,45 @@ pub enum WaitError {
 
 debug_as_sentence!(WaitError);
 
-/// The error of routing or throttling by a follower whose source reports only a lower bound of the
-/// lag. Use a source that reads the primary, or [exclude](crate::Selection::exclude) the follower.
+/// The error of acting on a follower whose source cannot prove its lag.
+///
+/// Either the source reports only a lower bound, or it proves only that the log is confirmed, like
+/// a PostgreSQL slot without its subscriber. The latter is enough for the throttle. The message
+/// names the remedy.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the source of `{follower}` cannot prove its lag; use a source that reads the primary and the applied position, or exclude the follower"
-)]
+#[error("the source of `{follower}` cannot prove its lag{reason}")]
 #[non_exhaustive]
 pub struct UnprovableLag {
     /// The name of the follower.
     pub follower: Arc<str>,
+    reason: &'static str,
+}
+
+impl UnprovableLag {
+    /// Fails if the source reports only a lower bound of the lag.
+    pub(crate) fn check_bound(status: &FollowerStatus) -> Result<(), Self> {
+        if status.evidence != Some(Evidence::Unprovable) {
+            return Ok(());
+        }
+        Err(Self {
+            follower: Arc::clone(&status.follower),
+            reason: "; use a source that reads the primary and the applied position, \
+                     or exclude the follower",
+        })
+    }
+
+    /// Fails if the source proves only that the log is confirmed.
+    pub(crate) fn check_data(status: &FollowerStatus) -> Result<(), Self> {
+        if !status.is_log_only {
+            return Ok(());
+        }
+        Err(Self {
+            follower: Arc::clone(&status.follower),
+            reason: ", only that the log is confirmed; name its database with \
+                     `PostgresSlots::subscriber`, or else exclude the follower from reads and \
+                     wait with `wait_for_confirmed`",
+        })
+    }
 }
 
 debug_as_sentence!(UnprovableLag);

@@ -6,7 +6,7 @@ use health_core::integration::lock;
 use health_core::model::Lifecycle;
 use serde::{Deserialize, Serialize};
 
-use crate::act::wait::{FASTEST_POLL, WaitError, wait_until};
+use crate::act::wait::{FASTEST_POLL, UnprovableLag, WaitError, wait_until};
 use crate::alert::level::Condition;
 use crate::measure::sample::Evidence;
 use crate::monitor::follower::{Follower, Snapshot};
@@ -54,6 +54,15 @@ impl From<u64> for Position {
     }
 }
 
+/// What a call waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Goal {
+    /// A read from the follower sees all writes up to the position.
+    Readable,
+    /// The follower has confirmed the log up to the position.
+    Confirmed,
+}
+
 impl Follower {
     /// Waits until the follower has applied `position`, so that a read from it sees that write.
     ///
@@ -71,6 +80,8 @@ impl Follower {
     ///   sample for 2 s, but not while a poll hangs. Also if it lacks the position and is stopped,
     ///   is stalled, or has applied nothing for `timeout` (at least 2 s, and by default at most
     ///   10 s).
+    /// - [`WaitError::Unprovable`] if the source proves only that the log is confirmed, like a
+    ///   PostgreSQL slot without its subscriber.
     /// - Another error if the follower is unregistered or has no positions, or if the node has
     ///   stopped.
     ///
@@ -99,14 +110,43 @@ impl Follower {
         position: impl Into<Position>,
         timeout: Duration,
     ) -> Result<(), WaitError> {
-        let mut position = position.into();
+        self.wait(Goal::Readable, position.into(), timeout).await
+    }
+
+    /// Waits until the follower has confirmed the log up to `position`. Use it for the consumer of
+    /// a PostgreSQL slot that is no database, such as Debezium.
+    ///
+    /// Unlike [`wait_for`](Self::wait_for), it does not prove that a read sees the write: the
+    /// consumer may skip its table, or may not have copied the older rows yet.
+    ///
+    /// # Errors
+    ///
+    /// Fails like `wait_for`, but never with [`WaitError::Unprovable`].
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub async fn wait_for_confirmed(
+        &self,
+        position: impl Into<Position>,
+        timeout: Duration,
+    ) -> Result<(), WaitError> {
+        self.wait(Goal::Confirmed, position.into(), timeout).await
+    }
+
+    async fn wait(
+        &self,
+        goal: Goal,
+        mut position: Position,
+        timeout: Duration,
+    ) -> Result<(), WaitError> {
         let mut reason = None;
         let applied = wait_until(&self.shared, |lifecycle| {
             if lifecycle == Lifecycle::Stopped {
                 return Err(WaitError::Shutdown);
             }
             reason = self
-                .reason_to_wait(&mut position, timeout)
+                .reason_to_wait(goal, &mut position, timeout)
                 .inspect_err(|_| self.request_poll(RECOVERY_POLL))?;
             if reason.is_some() {
                 self.request_poll(FASTEST_POLL);
@@ -139,11 +179,15 @@ impl Follower {
     /// `None` if the position is applied. A position without an epoch gets that of the last sample.
     fn reason_to_wait(
         &self,
+        goal: Goal,
         position: &mut Position,
         timeout: Duration,
     ) -> Result<Option<String>, WaitError> {
         let snapshot = self.read_current(Self::snapshot);
         let Snapshot { status, last } = snapshot.ok_or_else(|| self.absence())?;
+        if goal == Goal::Readable {
+            UnprovableLag::check_data(&status)?;
+        }
         let name = self.name();
         let report_interval = last.map(|last| last.report_interval).unwrap_or_default();
         let patience = timeout.max(report_interval.saturating_add(GRACE));
@@ -151,7 +195,7 @@ impl Follower {
         // A follower that does not respond may restart at an earlier position. One that is ahead
         // has diverged.
         let is_trusted = status.source_error.is_none()
-            && status.evidence != Some(Evidence::Copying)
+            && (goal == Goal::Confirmed || status.evidence != Some(Evidence::Copying))
             && !status.has(Condition::NoData)
             && !status.has(Condition::FollowerAhead);
         let Some(last) = last.filter(|_| is_trusted) else {

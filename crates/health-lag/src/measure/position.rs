@@ -195,6 +195,10 @@ impl Leader {
 
 /// Combines the lag that follows from the positions with what the server reports.
 fn weigh_evidence(by_positions: Lag, sample: &Sample) -> (Lag, Evidence) {
+    let by_positions = match by_positions {
+        Lag::AtLeast(bound) => Lag::AtLeast(bound.max(sample.min_age)),
+        known => known,
+    };
     match (by_positions, sample.reported_lag) {
         (lag, reported) if sample.unproven => {
             let bound = lag.duration().max(reported.unwrap_or_default());

@@ -39,7 +39,8 @@ pub struct FollowerStatus {
     pub lag: Option<Lag>,
     /// The proven upper bound of the lag now, which includes the age of the last sample; `None` if
     /// there is no proof. [`followers_within`](crate::LagMonitor::followers_within) and the
-    /// throttle compare it with their limit.
+    /// throttle compare it with their limit. It is also `None` if the source proves only that the
+    /// log is confirmed, which is enough for the throttle.
     #[serde(serialize_with = "optional_seconds", rename = "lag_at_most_seconds")]
     pub lag_at_most: Option<Duration>,
     /// The predicted lag, 60 s ahead by default; `None` if the lag is not known. While a backlog
@@ -115,6 +116,14 @@ pub struct FollowerStatus {
     pub catch_up: Crossing,
     /// The number of samples.
     pub samples: u64,
+    /// The proven upper bound of the age of the log that is not confirmed.
+    #[serde(skip)]
+    pub(crate) log_lag_at_most: Option<Duration>,
+    /// Whether the follower may lack data although it has confirmed the log.
+    #[serde(skip)]
+    pub(crate) is_log_only: bool,
+    #[serde(skip)]
+    pub(crate) critical_backlog: Option<u64>,
     #[serde(skip)]
     pub(crate) is_stuck: bool,
     /// Whether the prediction is based on a backlog that drains.
@@ -149,6 +158,12 @@ impl FollowerStatus {
         let last = tracker.last;
         let rates = tracker.rates();
         let backlog = last.map(|last| last.backlog);
+        let critical_backlog = policy.critical_backlog(last.and_then(|last| last.max_retained));
+        let backlog_limit = [critical_backlog, policy.warning_backlog]
+            .into_iter()
+            .flatten()
+            .find(|limit| backlog >= Some(*limit));
+
         let mut status = Self {
             follower: Arc::clone(follower),
             leader: leader.cloned(),
@@ -161,7 +176,7 @@ impl FollowerStatus {
             evidence: last.map(|last| last.evidence),
             stopped: last.is_some_and(|last| last.is_stopped),
             backlog,
-            backlog_limit: backlog.and_then(|backlog| policy.backlog_limit_reached(backlog)),
+            backlog_limit,
             behind: last.map(|last| last.behind),
             not_received: last.and_then(|last| last.not_received),
             leader_per_second: rates.map(|rates| rates.leader_per_second),
@@ -181,6 +196,9 @@ impl FollowerStatus {
             breach_predicted: tracker.is_breach_predicted(),
             catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
             samples: tracker.samples,
+            log_lag_at_most: None,
+            is_log_only: last.is_some_and(|last| last.is_log_only),
+            critical_backlog,
             is_stuck: tracker.state.is_stuck,
             is_draining: tracker.trend().is_some_and(Trend::is_draining),
             is_breach_conditional: tracker.trend().is_some_and(Trend::is_breach_conditional),
@@ -196,7 +214,8 @@ impl FollowerStatus {
         if let Some(bound) = proof.filter(|_| status.is_proven()) {
             let bound = bound.max(status.lag_duration().unwrap_or_default());
             let bound = bound.saturating_add(status.silence);
-            status.lag_at_most = (bound < Duration::MAX).then_some(bound);
+            status.log_lag_at_most = (bound < Duration::MAX).then_some(bound);
+            status.lag_at_most = status.log_lag_at_most.filter(|_| !status.is_log_only);
         }
         status
     }

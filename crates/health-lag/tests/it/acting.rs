@@ -348,6 +348,43 @@ async fn positions_that_may_hide_missing_data_admit_no_read_and_raise_no_alarm()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_confirmed_log_serves_the_throttle_but_no_read() {
+    let (health, monitor, source, _) = polled().await;
+    source.set(&[("a", idle().log_only(true)), ("b", idle())]);
+    sleep(secs(60)).await;
+    let follower = monitor.follower("a").unwrap();
+    assert_eq!(follower.status().unwrap().explain(), "log confirmed");
+    assert!(health.check_state("lag").unwrap().is_healthy());
+    monitor.throttle(LIMIT).ready().await.unwrap();
+
+    let error = monitor.followers_within(LIMIT).unwrap_err();
+    assert_eq!(&*error.follower, "a");
+    assert_eq!(follower.wait_for(100, MOMENT).await, Err(error.into()));
+    assert_eq!(within(&monitor.select().exclude("a")), "b");
+
+    follower.wait_for_confirmed(100, MOMENT).await.unwrap();
+    assert_timeout(follower.wait_for_confirmed(101, MOMENT).await, "100 of 101");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dated_backlog_is_healthy_only_if_it_is_known_to_be_young() {
+    for (min, max, status) in [
+        (1, 4, CheckStatus::Healthy),
+        (1, 3_600, CheckStatus::Degraded),
+        (30, 3_600, CheckStatus::Unhealthy),
+    ] {
+        let (health, monitor) = started();
+        let sample = Sample::new(100, 50).age_between(secs(min), secs(max));
+        let follower = monitor.register_follower("a").unwrap();
+        follower.push(sample).unwrap();
+
+        let state = health.run_now("lag").await.unwrap();
+        assert_eq!(state.status(), status, "{}", state.message());
+        assert_eq!(within(&monitor.select()), "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn sources_of_one_leader_may_use_different_units() {
     let (_health, monitor, _, _) = polled().await;
     let source = Source::new(0);

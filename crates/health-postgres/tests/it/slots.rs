@@ -1,19 +1,26 @@
 //! Replication slots: one that is consumed, one without a consumer, one that loses its log, one
 //! whose copy fails, one that is read periodically.
 
+mod backlog;
+mod subscribers;
+mod subscriptions;
+
 use std::time::Duration;
 
-use health_lag::LagOptions;
+use health_core::Health;
+use health_lag::{FollowerStatus, LagMonitor, LagOptions};
+use health_postgres::ConnectionSource;
 use health_postgres::lag::PostgresSlots;
-use health_testkit::harness::{WAIT_LIMIT, until_async};
-use health_testkit::lag::{Pager, Polled, Routed};
-use health_testkit::postgres::{admin, admin_address, end, read_slot, start};
+use health_testkit::harness::{WAIT_LIMIT, eventually, until_async};
+use health_testkit::lag::{Pager, Polled};
+use health_testkit::postgres::{address, admin, admin_address, end, read_slot, start};
 use health_testkit::server::Server;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
+use tokio_postgres::Client;
 
 use crate::lag::{WatchedSource, reading, sample, write};
-use crate::{retry, run, set};
+use crate::{run, set};
 
 pub(crate) async fn start_with_logical_log() -> Server {
     let mut server = start().await;
@@ -22,6 +29,136 @@ pub(crate) async fn start_with_logical_log() -> Server {
     server.kill();
     server.restart();
     server
+}
+
+/// Limits that no lag of a test reaches.
+fn out_of_reach() -> LagOptions {
+    LagOptions::new()
+        .warning(Duration::from_secs(10 * 60))
+        .critical(Duration::from_secs(20 * 60))
+        .silence(WAIT_LIMIT)
+}
+
+/// A monitor of one source.
+struct Watched {
+    _health: Health,
+    monitor: LagMonitor,
+}
+
+impl Watched {
+    fn start(source: PostgresSlots, options: LagOptions) -> Self {
+        let health = Health::new();
+        let monitor = LagMonitor::with_options(&health, options).unwrap();
+        let poller = monitor.poll("db1", source);
+        poller.interval(Duration::from_millis(200)).start().unwrap();
+        health.start().unwrap();
+        Self {
+            _health: health,
+            monitor,
+        }
+    }
+
+    /// Waits until `slot` has a sample, and its status is as expected.
+    async fn until(
+        &self,
+        slot: &str,
+        expected: impl Fn(&FollowerStatus) -> bool,
+    ) -> FollowerStatus {
+        let mut found = None;
+        eventually(slot, || {
+            let status = self.monitor.follower(slot).and_then(|slot| slot.status());
+            found = status.filter(|status| status.samples > 0 && expected(status));
+            found.is_none().then(|| self.monitor.statuses())
+        })
+        .await;
+        found.unwrap()
+    }
+
+    /// The messages of the alerts for `slot`.
+    fn alerts(&self, slot: &str) -> Vec<String> {
+        let alerts = self.monitor.alerts();
+        let of_slot = alerts.iter().filter(|alert| &*alert.follower == slot);
+        of_slot.map(|alert| alert.message.clone()).collect()
+    }
+}
+
+/// A publisher and a subscriber, each with the client of a superuser.
+struct Pair {
+    publisher: Server,
+    subscriber: Server,
+    on_publisher: Client,
+    on_subscriber: Client,
+}
+
+impl Pair {
+    async fn start() -> Self {
+        let publisher = start_with_logical_log().await;
+        let mut subscriber = start().await;
+        let on_subscriber = admin(subscriber.port).await;
+        for (name, value) in [
+            ("wal_retrieve_retry_interval", "500ms"),
+            ("max_logical_replication_workers", "10"),
+            ("max_worker_processes", "12"),
+        ] {
+            set(&on_subscriber, name, value).await;
+        }
+        subscriber.kill();
+        subscriber.restart();
+
+        Self {
+            on_publisher: admin(publisher.port).await,
+            on_subscriber: admin(subscriber.port).await,
+            publisher,
+            subscriber,
+        }
+    }
+
+    fn slots(&self, slots: usize) -> PostgresSlots {
+        PostgresSlots::connect(&admin_address(self.publisher.port), slots).unwrap()
+    }
+
+    /// A source that reads the subscriber of `slot` as a user without privileges.
+    fn with_subscriber(&self, slot: &str) -> PostgresSlots {
+        let address = address("app", self.subscriber.port).replace("/service", "/postgres");
+        let subscriber = ConnectionSource::connect(&address).unwrap();
+        self.slots(1).subscriber(slot, subscriber)
+    }
+
+    /// Creates a table on both servers, with 100 rows on the publisher.
+    async fn create_table(&self, table: &str) {
+        let create = format!("CREATE TABLE {table} (id int PRIMARY KEY)");
+        let insert = format!("INSERT INTO {table} SELECT generate_series(1, 100)");
+        run(&self.on_subscriber, &create).await;
+        run(&self.on_publisher, &format!("{create}; {insert}")).await;
+    }
+
+    /// Creates a table, and a publication of the same name.
+    async fn publish(&self, table: &str) {
+        self.create_table(table).await;
+        let publish = format!("CREATE PUBLICATION {table} FOR TABLE {table}");
+        run(&self.on_publisher, &publish).await;
+    }
+
+    /// The statement that creates a subscription.
+    fn subscription(&self, name: &str, publications: &str) -> String {
+        let address = admin_address(self.publisher.port);
+        format!("CREATE SUBSCRIPTION {name} CONNECTION '{address}' PUBLICATION {publications}")
+    }
+
+    async fn subscribe(&self, name: &str, publications: &str) {
+        let subscribe = self.subscription(name, publications);
+        run(&self.on_subscriber, &subscribe).await;
+    }
+
+    async fn copied_rows(&self, table: &str) -> u64 {
+        let rows = format!("SELECT FROM {table}");
+        self.on_subscriber.execute(&rows, &[]).await.unwrap()
+    }
+
+    fn end(self) {
+        end(self.subscriber);
+        end(self.publisher);
+    }
 }
 
 #[tokio::test]
@@ -46,22 +183,18 @@ async fn a_subscription_is_degraded_until_it_has_copied_its_tables() {
     let failed_copies = || subscriber.log().matches("duplicate key").count();
     until_async("two failed copies", || failed_copies() >= 2).await;
 
-    let pager = Pager::start(PostgresSlots::connect(&address, 1).unwrap());
-    let copying = "degraded: shop: 0 positions behind, lag not known yet (a subscriber of its database is copying a table)";
+    let slots = PostgresSlots::connect(&address, 1).unwrap();
+    let pager = Pager::start(slots.subscriber("shop", admin(subscriber.port).await));
+    let copying = "degraded: shop: 0 positions behind, lag not known yet (the subscriber has not copied public.orders)";
     pager.check_says(copying).await;
     let before = failed_copies();
     until_async("more failed copies", || failed_copies() >= before + 2).await;
     pager.check_says(copying).await;
 
     run(&on_subscriber, "DELETE FROM orders").await;
-    // Between two attempts to copy there is no slot for a moment, so the check alone does not prove
-    // the copy.
-    retry(async || {
-        let rows = on_subscriber.query("SELECT id FROM orders", &[]).await;
-        (rows.unwrap().len() == 100).then_some(())
-    })
-    .await;
     pager.check_says("healthy: shop: caught up").await;
+    let rows = on_subscriber.query("SELECT id FROM orders", &[]).await;
+    assert_eq!(rows.unwrap().len(), 100);
     pager.assert_quiet();
     end(subscriber);
     end(publisher);
@@ -92,11 +225,13 @@ async fn a_copy_counts_until_its_last_table_has_arrived() {
     let subscribe = format!("CREATE SUBSCRIPTION shop CONNECTION '{address}' PUBLICATION shop");
     run(&on_subscriber, &subscribe).await;
 
-    let source = Polled::new("shop", PostgresSlots::connect(&address, 1).unwrap());
+    let slots = PostgresSlots::connect(&address, 1).unwrap();
+    let slots = slots.subscriber("shop", admin(subscriber.port).await);
+    let source = Polled::new("shop", slots);
     source.sample("the copy", |sample| sample.copying).await;
     run(&blocker, "ROLLBACK").await;
     source.sample("its end", |sample| !sample.copying).await;
-    let copied = "SELECT FROM pg_subscription_rel WHERE srsubstate IN ('s', 'r')";
+    let copied = "SELECT FROM pg_subscription_rel WHERE srsubstate = 'r'";
     let copied = on_subscriber.query(copied, &[]).await.unwrap();
     assert_eq!(copied.len(), TABLES);
     end(subscriber);
@@ -141,19 +276,11 @@ async fn a_slot_retains_the_log_until_it_is_consumed_lost_or_dropped() {
 
     let before = sample(&state, "feed").unwrap().applied;
     let consume = "SELECT pg_logical_slot_get_changes('feed', NULL, NULL)";
-    let routed = Routed::start("feed", source().logical_only());
     run(&admin, consume).await;
     all.sample("feed", "the confirmation", |sample| {
         sample.applied > before + 1_000_000 && sample.behind() < 100_000
     })
     .await;
-
-    tokio::select! {
-        () = routed.listed() => {}
-        () = async { loop { run(&admin, consume).await } } => {}
-    }
-    write(&admin, 1).await;
-    routed.assert_lacks_write().await;
 
     run(&admin, "SELECT pg_drop_replication_slot('kept')").await;
     all.until("the end of the slot", |state| {
