@@ -52,8 +52,8 @@ pub(crate) struct Engine {
     next_due: Moment,
     /// The last report, until something changes.
     report: Option<Arc<Report>>,
-    /// When the status of the node changed last.
-    status_since: Option<SystemTime>,
+    /// When the node entered its present status.
+    status_since: SystemTime,
     changes: Changes,
     effects: Vec<Effect>,
 
@@ -77,7 +77,7 @@ impl Engine {
             node,
             next_due: Moment::NEVER,
             report: None,
-            status_since: None,
+            status_since: start_time,
             changes: Changes::default(),
             effects: Vec::new(),
             identity,
@@ -167,7 +167,7 @@ impl Engine {
             let new = new.probe(probe);
             if old.status != new.status || old.passing != new.passing {
                 if probe == Probe::Health {
-                    self.status_since = Some(now.wall);
+                    self.status_since = now.wall;
                 }
                 let event = EventKind::Probe {
                     probe,

@@ -8,12 +8,14 @@ pub(crate) mod history;
 pub(crate) mod hysteresis;
 pub(crate) mod moment;
 pub(crate) mod outcome;
+pub(crate) mod overview;
 pub(crate) mod phase;
 pub(crate) mod readiness;
 pub(crate) mod report;
 pub(crate) mod spec;
 pub(crate) mod state;
 pub(crate) mod status;
+pub(crate) mod timeline;
 
 pub use history::{History, HistoryEntry};
 pub use hysteresis::{Confirmation, Thresholds};

@@ -25,7 +25,8 @@ pub struct Verdict {
     pub passing: bool,
     /// The status that the probe shows.
     pub status: NodeStatus,
-    /// A sentence that explains the status.
+    /// A sentence that explains the status. If checks fail readiness or liveness, it names only
+    /// those, each with its reason: `db: connection refused`.
     pub message: Arc<str>,
 }
 

@@ -1,31 +1,28 @@
 //! Decides which changes the log and the timeline tell. Events are not filtered.
 //!
 //! A change is told at once, unless only a pending first result caused it. What flaps is
-//! summarized, and its last state is always told.
+//! summarized. The log gets a summary when it is due, whereas the summary in the timeline grows with
+//! each change, so that it always has the present state.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::model::change::{Change, Subject};
 use crate::model::moment::{Moment, Now};
-use crate::model::status::{Cause, Impact, Lifecycle, NodeStatus, Probe, Status};
+use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, NodeStatus, Probe, Status};
+use crate::model::timeline::Timeline;
 
 use super::Engine;
 use super::effect::Effect;
 use super::entry::{Counts, Entry};
-use super::flap_filter::FlapFilter;
+use super::flap_filter::{FlapFilter, Observation};
 use super::judge::members;
 use super::node::Node;
-
-/// How many changes the timeline keeps.
-const MAX_TIMELINE: usize = 200;
 
 /// What has been told about the probes, and the latest changes.
 #[derive(Debug)]
 pub(super) struct Changes {
     probes: [(Probe, FlapFilter<NodeStatus>); 3],
-    /// The newest first.
-    pub(super) timeline: VecDeque<Arc<Change>>,
+    pub(super) timeline: Timeline,
 }
 
 impl Default for Changes {
@@ -36,7 +33,7 @@ impl Default for Changes {
                 (Probe::Ready, FlapFilter::new(NodeStatus::Starting)),
                 (Probe::Live, FlapFilter::new(NodeStatus::Healthy)),
             ],
-            timeline: VecDeque::new(),
+            timeline: Timeline::default(),
         }
     }
 }
@@ -46,20 +43,26 @@ impl Engine {
         let Some(check) = self.checks.get_mut(index) else {
             return;
         };
+        let Some(mut observation) = observe_check(check, &self.node, now) else {
+            return;
+        };
 
-        let spec = check.state.spec();
-        let cause = check.state.cause;
-        let is_logged_by_owner =
-            spec.logs_own_results && cause == Cause::Reported && spec.impact != Impact::Critical;
-        match check_change(check, &self.node, now) {
-            Some(change) if is_logged_by_owner => _ = self.add_to_timeline(change),
-            Some(change) => self.tell(change),
-            None => {}
+        let state = &check.state;
+        let spec = state.spec();
+        if spec.logs_own_results
+            && state.cause == Cause::Reported
+            && spec.impact != Impact::Critical
+        {
+            observation.told = None;
         }
+
+        let timeline = &mut self.changes.timeline;
+        tell(&observation, timeline, &mut self.effects, |from, count| {
+            check_change(check, from, count, now)
+        });
     }
 
     pub(super) fn tell_probes(&mut self, now: Now) {
-        let mut changes = Vec::new();
         for (probe, filter) in &mut self.changes.probes {
             let verdict = self.verdicts.probe(*probe);
             let to = match (*probe, verdict.status) {
@@ -80,36 +83,31 @@ impl Engine {
                 (_, status) => status,
             };
 
-            if let Some((from, count)) = filter.observe(to, now.mono) {
-                let probe = *probe;
-                changes.push(Change {
-                    seq: 0,
-                    at: now.wall,
-                    subject: Subject::Probe { probe, from, to },
-                    reason: (to != NodeStatus::Healthy).then(|| verdict.message.to_string()),
-                    count,
-                    error: None,
-                });
-            }
-        }
-
-        for change in changes {
-            self.tell(change);
+            let probe = *probe;
+            let change = |from, count| Change {
+                seq: 0,
+                at: now.wall,
+                subject: Subject::Probe { probe, from, to },
+                reason: (to != NodeStatus::Healthy).then(|| verdict.message.to_string()),
+                count,
+                error: None,
+            };
+            let observation = filter.observe(to, now.mono);
+            let timeline = &mut self.changes.timeline;
+            tell(&observation, timeline, &mut self.effects, change);
         }
     }
 
-    fn tell(&mut self, change: Change) {
-        let change = self.add_to_timeline(change);
-        self.effects.push(Effect::Log(change));
-    }
-
-    fn add_to_timeline(&mut self, mut change: Change) -> Arc<Change> {
-        let timeline = &mut self.changes.timeline;
-        change.seq = timeline.front().map_or(1, |newest| newest.seq + 1);
-        let change = Arc::new(change);
-        timeline.truncate(MAX_TIMELINE - 1);
-        timeline.push_front(Arc::clone(&change));
-        change
+    /// Adds a change of the cluster's leader to the timeline.
+    pub(crate) fn tell_leader(&mut self, subject: Subject, reason: Option<String>, now: Now) {
+        self.changes.timeline.add(Change {
+            seq: 0,
+            at: now.wall,
+            subject,
+            reason,
+            count: 1,
+            error: None,
+        });
     }
 
     /// When the next summary is due.
@@ -139,8 +137,26 @@ impl Engine {
     }
 }
 
-/// The change of a check that is to be told now, if any.
-fn check_change(check: &mut Entry, node: &Node, now: Now) -> Option<Change> {
+/// Passes an observation on to the timeline and the log. `change` describes a number of changes
+/// from a status to the present one.
+fn tell<S: Copy>(
+    observation: &Observation<S>,
+    timeline: &mut Timeline,
+    effects: &mut Vec<Effect>,
+    change: impl Fn(S, u32) -> Change,
+) {
+    match observation.changed_from {
+        Some(from) if observation.continues_summary => timeline.summarize(change(from, 1)),
+        Some(from) => timeline.add(change(from, 1)),
+        None => {}
+    }
+    if let Some((from, count)) = observation.told {
+        effects.push(Effect::Log(Arc::new(change(from, count))));
+    }
+}
+
+/// Passes the status of a check to its filter, unless the status is not worth telling.
+fn observe_check(check: &mut Entry, node: &Node, now: Now) -> Option<Observation<CheckStatus>> {
     let state = &check.state;
     let ends_with_node = match node.lifecycle {
         // A `main` that fails early drops its reporters. If the node starts after all, they are
@@ -159,8 +175,11 @@ fn check_change(check: &mut Entry, node: &Node, now: Now) -> Option<Change> {
         // The first healthy result only ends the wait for it.
         check.filter = FlapFilter::new(state.status);
     }
-    let (from, count) = check.filter.observe(state.status, now.mono)?;
+    Some(check.filter.observe(state.status, now.mono))
+}
 
+fn check_change(check: &Entry, from: CheckStatus, count: u32, now: Now) -> Change {
+    let state = &check.state;
     let subject = Subject::Check {
         name: state.name().to_owned(),
         from,
@@ -168,14 +187,14 @@ fn check_change(check: &mut Entry, node: &Node, now: Now) -> Option<Change> {
         cause: state.cause,
     };
     let error = check.error().filter(|error| !state.message.contains(error));
-    Some(Change {
+    Change {
         seq: 0,
         at: now.wall,
         subject,
         reason: state.problem().map(Into::into),
         count,
         error: error.map(str::to_owned),
-    })
+    }
 }
 
 /// Whether all checks that count for the node's status are healthy or pending.

@@ -11,12 +11,26 @@ const WINDOW: Duration = Duration::from_secs(10);
 /// This many changes of a burst are told at once. With the next one the status counts as flapping.
 const MAX_BURST: u32 = 6;
 
+/// What an observed status means for the timeline and for the log.
+#[derive(Debug)]
+pub(super) struct Observation<S> {
+    /// The status that was observed before, if it differs.
+    pub(super) changed_from: Option<S>,
+    /// Whether earlier changes are still waiting for their summary.
+    pub(super) continues_summary: bool,
+    /// If the status is to be told now: the status that was told last, and the number of changes
+    /// since.
+    pub(super) told: Option<(S, u32)>,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FlapFilter<S> {
     /// The status that was told last, and when.
     told: S,
     told_at: Option<Moment>,
     present: S,
+    /// The status that was observed last. Unlike `present`, a [skip](Self::skip) keeps it.
+    observed: S,
     changed_at: Moment,
     /// The number of changes in the current burst.
     burst: u32,
@@ -31,6 +45,7 @@ impl<S: Copy + PartialEq> FlapFilter<S> {
             told: status,
             told_at: None,
             present: status,
+            observed: status,
             changed_at: Moment(0),
             burst: 0,
             untold: 0,
@@ -42,10 +57,19 @@ impl<S: Copy + PartialEq> FlapFilter<S> {
         self.told_at.is_none()
     }
 
-    /// Records the present status. If that is to be told now, returns the status that was told last
-    /// and the number of changes since. Call it for each change, and when a summary is
+    /// Records the present status. Call it for each change, and when a summary is
     /// [due](Self::due).
-    pub(super) fn observe(&mut self, status: S, now: Moment) -> Option<(S, u32)> {
+    pub(super) fn observe(&mut self, status: S, now: Moment) -> Observation<S> {
+        let before = replace(&mut self.observed, status);
+        let continues_summary = self.untold > 0;
+        Observation {
+            changed_from: (before != status).then_some(before),
+            continues_summary,
+            told: self.filter(status, now),
+        }
+    }
+
+    fn filter(&mut self, status: S, now: Moment) -> Option<(S, u32)> {
         if status != self.present {
             let is_same_burst = now.since(self.changed_at) < WINDOW;
             self.burst = if is_same_burst {
@@ -105,7 +129,7 @@ mod tests {
             let now = Moment(0).after(Duration::from_secs(second));
             if status == '?' {
                 filter.skip();
-            } else if let Some((from, count)) = filter.observe(status, now) {
+            } else if let Some((from, count)) = filter.observe(status, now).told {
                 lines.push(format!("{second}:{from}{status}{count}"));
             }
             assert!(now < filter.due(), "{statuses}: overdue at {second} s");

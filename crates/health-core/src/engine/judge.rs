@@ -55,7 +55,7 @@ pub(super) fn group_override(checks: &[Entry], node: &Node, now: Moment) -> Opti
 }
 
 fn judge_starting(checks: &[Entry], node: &Node) -> Verdict {
-    let message = messages::starting(node.is_started, checks);
+    let message = messages::starting(node.is_started, &awaited(checks));
     Verdict::failing(NodeStatus::Starting, message)
 }
 
@@ -87,7 +87,13 @@ fn judge_checks(checks: &[Entry], node: &Node, probe: Probe, excluded: &Excluded
         _ if checks.iter().any(Entry::is_awaited) => judge_starting(checks, node),
         _ => {
             let inputs = inputs(members(checks, probe), excluded);
-            let (status, message) = aggregate(Aggregation::WorstOf, &inputs);
+            let status = Aggregation::WorstOf.status(&inputs);
+            // The report describes all checks. Readiness names only those that fail it.
+            let message = if probe == Probe::Ready && status == Status::Unhealthy {
+                messages::failures(&failing(checks, probe, excluded))
+            } else {
+                messages::checks(Aggregation::WorstOf, &inputs)
+            };
             Verdict::from_status(status, message)
         }
     }
@@ -97,7 +103,11 @@ fn judge_liveness(checks: &[Entry], node: &Node, excluded: &Excluded) -> Verdict
     let mut inputs = inputs(members(checks, Probe::Live), excluded);
     // Liveness never fails for lack of a result.
     inputs.retain(|input| input.status.is_some());
-    let (status, message) = aggregate(Aggregation::WorstOf, &inputs);
+    let status = Aggregation::WorstOf.status(&inputs);
+    let message = match status {
+        Status::Unhealthy => messages::failures(&failing(checks, Probe::Live, excluded)),
+        _ => messages::checks(Aggregation::WorstOf, &inputs),
+    };
     match status {
         // A restart would disturb the work of the operator, and might end the maintenance.
         Status::Unhealthy if node.is_in_maintenance() => {
@@ -110,6 +120,41 @@ fn judge_liveness(checks: &[Entry], node: &Node, excluded: &Excluded) -> Verdict
         _ if inputs.is_empty() => Verdict::passing(NodeStatus::Healthy, "alive"),
         _ => Verdict::passing(status.into(), message),
     }
+}
+
+/// The checks because of which readiness or liveness fails. There are none if the state of the node
+/// decides.
+pub(super) fn causes<'a>(checks: &'a [Entry], node: &Node, probe: Probe) -> Vec<&'a Entry> {
+    if node.lifecycle >= Lifecycle::Stopping || node.overriding(Some(probe)).is_some() {
+        return Vec::new();
+    }
+
+    let awaited = awaited(checks);
+    match probe {
+        Probe::Ready if !node.is_started => Vec::new(),
+        Probe::Ready if !awaited.is_empty() => awaited,
+        _ => failing(checks, probe, &Excluded::new()),
+    }
+}
+
+/// The checks that a starting node waits for, the startup checks first.
+fn awaited(checks: &[Entry]) -> Vec<&Entry> {
+    let mut awaited: Vec<_> = checks.iter().filter(|check| check.is_awaited()).collect();
+    awaited.sort_by_key(|check| !check.is_for_startup());
+    awaited
+}
+
+/// The checks that fail `probe`, the unhealthy ones before the unknown ones.
+fn failing<'a>(checks: &'a [Entry], probe: Probe, excluded: &Excluded) -> Vec<&'a Entry> {
+    let is_unknown = |check: &Entry| check.counts() == Counts::AsUnknown;
+    let mut failing: Vec<_> = members(checks, probe)
+        .filter(|(check, impact)| *impact == Impact::Critical && check.is_failing())
+        .map(|(check, _)| check)
+        .filter(|check| !excluded.contains(check.name()))
+        .filter(|check| probe != Probe::Live || !is_unknown(check))
+        .collect();
+    failing.sort_by_key(|check| is_unknown(check));
+    failing
 }
 
 /// Whether the startup probe passes: the node has been running, and no startup check is awaited.

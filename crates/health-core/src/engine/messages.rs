@@ -9,6 +9,9 @@ use super::entry::Entry;
 
 /// How many names a sentence lists.
 const MAX_NAMES: usize = 3;
+/// How many bytes of JSON the reasons of those checks may take together, so that the response to a
+/// probe stays under 1 KiB.
+const MAX_REASONS: usize = 600;
 
 pub(super) const EMPTY_GROUP: &str =
     "no check counts in this group: none matches, or all are disabled or informational";
@@ -60,15 +63,48 @@ pub(super) fn checks(aggregation: Aggregation, inputs: &[Input<'_>]) -> Arc<str>
     }
 }
 
-/// Names the checks that a starting node waits for, the startup checks first.
-pub(super) fn starting(is_started: bool, checks: &[Entry]) -> Arc<str> {
+/// Names the checks that fail a probe, each with its reason: `a: refused; b: full; and 4 more`.
+pub(super) fn failures(failing: &[&Entry]) -> Arc<str> {
+    let listed = failing.iter().take(MAX_NAMES);
+    let mut parts: Vec<_> = listed
+        .map(|check| format!("{}: {}", check.name(), short_reason(check, failing.len())))
+        .collect();
+    if failing.len() > MAX_NAMES {
+        parts.push(format!("and {} more", failing.len() - MAX_NAMES));
+    }
+    parts.join("; ").into()
+}
+
+/// Names the checks that a starting node waits for. One that has failed has its reason.
+pub(super) fn starting(is_started: bool, awaited: &[&Entry]) -> Arc<str> {
     if !is_started {
         return "starting: `Health::start` has not been called".into();
     }
-    let mut awaited: Vec<_> = checks.iter().filter(|check| check.is_awaited()).collect();
-    awaited.sort_by_key(|check| !check.is_for_startup());
-    let names = awaited.iter().map(|check| check.name().to_owned());
+    let names = awaited.iter().map(|check| {
+        if check.has_result() {
+            format!("{} ({})", check.name(), short_reason(check, awaited.len()))
+        } else {
+            check.name().to_owned()
+        }
+    });
     format!("starting: waiting for {}", list(names)).into()
+}
+
+/// The reason of one of `count` checks, cut to its share of [`MAX_REASONS`].
+fn short_reason(check: &Entry, count: usize) -> String {
+    let limit = MAX_REASONS / count.clamp(1, MAX_NAMES);
+    let mut reason = String::new();
+    let mut bytes = 0;
+    for character in check.state.reason().chars() {
+        let is_escaped = matches!(character, '"' | '\\');
+        bytes += character.len_utf8() + usize::from(is_escaped);
+        if bytes > limit {
+            reason.push('…');
+            break;
+        }
+        reason.push(character);
+    }
+    reason
 }
 
 #[cfg(test)]

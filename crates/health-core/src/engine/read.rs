@@ -4,17 +4,18 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::model::aggregation::mean_score;
-use crate::model::change::Timeline;
 use crate::model::history::History;
 use crate::model::moment::Now;
+use crate::model::overview::{Overview, ProbeFailure};
 use crate::model::readiness::ReadinessOverride;
 use crate::model::report::Report;
 use crate::model::state::CheckState;
 use crate::model::status::{Lifecycle, Probe};
+use crate::model::timeline::Timeline;
 use crate::verdict::{Verdict, Verdicts};
 
 use super::Engine;
-use super::judge::{Excluded, group_override, inputs, judge, members};
+use super::judge::{Excluded, causes, group_override, inputs, judge, members};
 
 impl Engine {
     pub(crate) fn verdicts(&self) -> &Arc<Verdicts> {
@@ -126,10 +127,30 @@ impl Engine {
     }
 
     pub(crate) fn timeline(&self) -> Timeline {
-        Timeline {
-            changes: self.changes.timeline.iter().cloned().collect(),
+        self.changes.timeline.clone()
+    }
+
+    pub(crate) fn overview(&mut self, now: Now) -> Overview {
+        Overview {
+            report: self.node_report(now),
             since: self.status_since,
+            readiness: self.failure(Probe::Ready),
+            liveness: self.failure(Probe::Live),
+            timeline: self.timeline(),
         }
+    }
+
+    fn failure(&self, probe: Probe) -> Option<ProbeFailure> {
+        let verdict = self.verdicts.probe(probe);
+        if verdict.passing {
+            return None;
+        }
+
+        let checks = causes(&self.checks, &self.node, probe).into_iter();
+        Some(ProbeFailure {
+            message: Arc::clone(&verdict.message),
+            checks: checks.map(|check| Arc::clone(&check.state)).collect(),
+        })
     }
 
     pub(crate) fn history(&self, name: &str) -> Option<History> {

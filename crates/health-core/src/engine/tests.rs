@@ -86,7 +86,7 @@ impl Engine {
         let logged = effects.filter_map(|effect| match effect {
             Effect::Log(change) => match change.subject {
                 Subject::Check { to, .. } => Some(to.as_str()),
-                Subject::Probe { .. } => None,
+                Subject::Probe { .. } | Subject::Leader { .. } => None,
             },
             _ => None,
         });
@@ -197,6 +197,102 @@ fn the_timeline_keeps_the_newest_changes() {
     let changes = engine.timeline().changes;
     let numbers: Vec<_> = changes.iter().map(|change| change.seq).collect();
     assert_eq!(numbers, (51..=250).rev().collect::<Vec<_>>());
+}
+
+#[test]
+fn neither_checks_nor_the_node_push_the_other_out_of_the_timeline() {
+    let mut engine = started();
+    let ignored = spec("queue", |spec| spec.impact = Impact::Informational);
+    let key = engine.add_reporter(ignored, Healthy);
+    let kinds = |engine: &Engine| {
+        let timeline = engine.timeline();
+        let entries = timeline.changes.iter();
+        let checks = entries.filter(|entry| entry.subject.is_check()).count();
+        (checks, timeline.changes.len() - checks, timeline.dropped)
+    };
+
+    for (round, status) in (1..=300).zip([Degraded, Healthy].into_iter().cycle()) {
+        engine.report(key, result(status), None, at(round * 60));
+    }
+    assert_eq!(kinds(&engine), (198, 2, 102));
+
+    // Each step changes the node's status and its readiness.
+    for round in 301..=400 {
+        let reason = (round % 2 == 1).then(|| "upgrade".into());
+        engine.set_maintenance(MaintenanceSource::Call, reason, at(round * 60));
+    }
+    assert_eq!(kinds(&engine), (100, 100, 302));
+}
+
+#[test]
+fn the_timeline_has_the_present_state_of_what_flaps_and_the_time_of_its_last_change() {
+    let mut engine = started();
+    let key = engine.add_reporter(critical("db"), Healthy);
+    let newest = |engine: &Engine| {
+        let changes = engine.timeline().changes;
+        let entries = changes.iter().take(3).map(|entry| match entry.subject {
+            Subject::Check { to, .. } => (to.as_str(), entry.at),
+            Subject::Probe { to, .. } => (to.as_str(), entry.at),
+            Subject::Leader { .. } => panic!("{entry:?}"),
+        });
+        entries.collect::<Vec<_>>()
+    };
+
+    for (second, status) in (60..=70).zip([Unhealthy, Healthy].into_iter().cycle()) {
+        engine.report(key, result(status), None, at(second));
+        assert_eq!(newest(&engine), [(status.as_str(), at(second).wall); 3]);
+    }
+    engine.sweep_until(at(100));
+    assert_eq!(newest(&engine), [("unhealthy", at(70).wall); 3]);
+
+    let changes = engine.timeline().changes;
+    let of_check = changes.iter().filter(|entry| entry.subject.is_check());
+    let counts: Vec<_> = of_check.map(|entry| entry.count).collect();
+    assert_eq!(counts, [5, 1, 1, 1, 1, 1, 1]);
+}
+
+#[test]
+fn a_failing_probe_names_only_the_checks_that_fail_it() {
+    let mut engine = started();
+    engine.add_reporter(Spec::new("cache"), Unhealthy);
+    engine.add_reporter(critical("slow"), Degraded);
+    engine.add_reporter(critical("shared"), Unhealthy);
+    engine.keep_ready("shared", Some(KeptReady::Isolated), at(0));
+    engine.add_reporter(critical("db"), Unhealthy);
+    engine.add_reporter(live("loop"), Unhealthy);
+    let mut stale = live("api");
+    stale.impact = Impact::Critical;
+    stale.max_age = Some(secs(10));
+    let key = engine.add_check(stale);
+    engine.begin(key, at(0));
+    engine.finish(key, result(Healthy), at(0));
+    engine.catch_up(at(10));
+
+    let failures = |engine: &mut Engine| {
+        let overview = engine.overview(at(10));
+        [overview.readiness, overview.liveness].map(|failure| {
+            let failure = failure?;
+            let names: Vec<_> = failure.checks.iter().map(|check| check.name()).collect();
+            Some(format!("{names:?} {}", failure.message))
+        })
+    };
+    let ready =
+        r#"["db", "api"] db: its message; api: no fresh result: the last one is past its max age"#;
+    let alive = r#"["loop"] loop: its message"#;
+    let expected = [ready, alive].map(|text| Some(text.to_owned()));
+    assert_eq!(failures(&mut engine), expected);
+
+    let startup = spec("warm", |spec| {
+        spec.probes = spec.probes.with(Probe::Startup)
+    });
+    let key = engine.register_reporter(startup, at(10)).unwrap();
+    engine.report(key, result(Unhealthy), None, at(10));
+    let starting = r#"["warm"] starting: waiting for warm (its message)"#;
+    assert_eq!(failures(&mut engine)[0].as_deref(), Some(starting));
+
+    engine.set_maintenance(MaintenanceSource::Call, Some("disk".into()), at(10));
+    let expected = [Some("[] in maintenance: disk".to_owned()), None];
+    assert_eq!(failures(&mut engine), expected);
 }
 
 #[test]
@@ -526,7 +622,7 @@ fn maintenance_fails_readiness_and_spares_liveness_until_the_shutdown() {
     engine.set_maintenance(MaintenanceSource::Call, Some("upgrade".into()), at(1));
     let checks = "1 of 1 check not healthy: loop";
     for (probe, status, message) in [
-        (Probe::Live, NodeStatus::Degraded, checks),
+        (Probe::Live, NodeStatus::Degraded, "loop: its message"),
         (
             Probe::Ready,
             NodeStatus::Maintenance,
@@ -636,7 +732,7 @@ fn a_critical_group_waits_for_a_new_member_only_if_that_can_save_it() {
 #[test]
 fn each_probe_explains_its_answer() {
     use Lifecycle::{Running, Starting, Stopped, Stopping};
-    let failing = "1 of 1 check not healthy: loop";
+    let failing = "loop: its message";
     for (lifecycle, probe, status, expected) in [
         (Starting, Probe::Live, Some(Healthy), "alive, starting"),
         (Starting, Probe::Live, Some(Unhealthy), failing),

@@ -32,6 +32,8 @@ pub struct Row {
     /// Its fields, in the order given. A text named `state` is shown in place of the status's
     /// name, such as `draining`.
     pub fields: Vec<NamedField>,
+    /// Whether it stands out from the other rows.
+    pub is_highlighted: bool,
 }
 
 /// A field with its name.
@@ -110,6 +112,7 @@ impl Row {
             status: None,
             message: String::new(),
             fields: Vec::new(),
+            is_highlighted: false,
         }
     }
 
@@ -122,6 +125,12 @@ impl Row {
     /// Sets a sentence that explains the row to people.
     pub fn message(mut self, message: impl Into<String>) -> Self {
         self.message = message.into();
+        self
+    }
+
+    /// Makes the row stand out in its table, as the leader does among the members of a cluster.
+    pub fn highlight(mut self) -> Self {
+        self.is_highlighted = true;
         self
     }
 

@@ -1,16 +1,15 @@
 //! A change that the log and the timeline tell.
 
-use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::model::status::{Cause, CheckStatus, NodeStatus, Probe};
 
-/// One change of a check or probe, or the summary of several if it flaps.
+/// One change of a check, a probe or the leader, or the summary of several if it flaps.
 #[derive(Debug)]
 pub struct Change {
-    /// Its number, from 1.
+    /// Its number in the timeline, from 1.
     pub seq: u64,
-    /// When it was told.
+    /// When it happened. In the timeline, a summary has the time of its last change.
     pub at: SystemTime,
     /// What has changed.
     pub subject: Subject,
@@ -22,7 +21,7 @@ pub struct Change {
     pub(crate) error: Option<String>,
 }
 
-/// A check or probe, with the status that was told last and the present one. In a summary they may
+/// What has changed, with the state that was told last and the present one. In a summary they may
 /// be equal.
 #[derive(Debug)]
 #[allow(
@@ -43,13 +42,33 @@ pub enum Subject {
         from: NodeStatus,
         to: NodeStatus,
     },
+    /// The leader of the node's cluster, by name. `None` means that no leader is known.
+    Leader {
+        from: Option<String>,
+        to: Option<String>,
+    },
 }
 
-/// The latest changes of a node.
-#[derive(Debug)]
-pub struct Timeline {
-    /// At most 200 changes, the newest first.
-    pub changes: Vec<Arc<Change>>,
-    /// When the status of the node changed last.
-    pub since: Option<SystemTime>,
+impl Subject {
+    pub(crate) fn is_check(&self) -> bool {
+        matches!(self, Self::Check { .. })
+    }
+
+    /// Whether both are about the same check or probe.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Check { name, .. }, Self::Check { name: other, .. }) => name == other,
+            (Self::Probe { probe, .. }, Self::Probe { probe: other, .. }) => probe == other,
+            _ => false,
+        }
+    }
+
+    /// Takes over the status from which an `earlier` change of the same check or probe started.
+    pub(crate) fn start_from(&mut self, earlier: &Self) {
+        match (self, earlier) {
+            (Self::Check { from, .. }, Self::Check { from: first, .. }) => *from = *first,
+            (Self::Probe { from, .. }, Self::Probe { from: first, .. }) => *from = *first,
+            _ => {}
+        }
+    }
 }

@@ -54,8 +54,8 @@ async fn changes_are_logged_at_once_in_their_order_and_with_their_reasons() {
     health.run_now("loop").await.unwrap();
     let expected = [
         "check is unhealthy check=loop reason=stuck error=at step 7",
-        "no longer ready reason=1 of 1 check not healthy: loop",
-        "liveness is failing reason=1 of 1 check not healthy: loop",
+        "no longer ready reason=loop: stuck",
+        "liveness is failing reason=loop: stuck",
     ];
     assert_eq!(lines(), expected);
 
@@ -92,7 +92,7 @@ async fn flapping_is_summarized_with_the_last_state_even_if_the_node_stops() {
         assert_eq!(lines().len(), 1 + 6 + 6, "{}", log.text());
         let mut expected = vec![
             "check is flapping, and is now unhealthy check=db changes=995 reason=gone",
-            "readiness is flapping, and is now unhealthy changes=995 reason=1 of 1 check not healthy: db",
+            "readiness is flapping, and is now unhealthy changes=995 reason=db: gone",
         ];
         if stops {
             health.stop().await;
@@ -163,7 +163,7 @@ async fn a_missed_heartbeat_is_logged_without_a_reader() {
     let expected = [
         "became ready",
         "check is unhealthy check=db reason=no heartbeat within 60s",
-        "no longer ready reason=1 of 1 check not healthy: db",
+        "no longer ready reason=db: no heartbeat within 60s",
     ];
     assert_eq!(lines(), expected);
 }
