@@ -1,26 +1,56 @@
-//! The tables of a cluster on the page: incidents, members, jobs and documents.
+//! The tables of a cluster on the page: a missing leader, incidents, members, jobs and documents.
 
-use health_core::CheckStatus;
 use health_core::extension::{Field, Row, Section};
+use health_core::{CheckStatus, Status};
 
 use crate::clock;
 use crate::incidents::incident::Incident;
 use crate::leader::job_status::JobStatus;
 use crate::membership::member::Member;
-use crate::shared::Shared;
+use crate::shared::{ClusterState, Shared};
 
 pub(crate) fn all(shared: &Shared) -> Vec<Section> {
     let jobs = shared.cluster_jobs();
     let state = shared.cluster_state();
     let leader = state.leader.as_ref();
-    let members = state.members.into_iter();
+    let doubt = doubt_about_jobs(&state);
+
+    let incidents = state.incidents.iter().cloned().map(incident_row);
+    let members = state.members.iter().cloned();
+    let jobs = jobs
+        .iter()
+        .map(|(name, job)| job_row(name, job, doubt.as_deref()));
     vec![
-        Section::new("Incidents", state.incidents.into_iter().map(incident_row)),
+        Section::new("Leader", leader.is_none().then(|| no_leader_row(&state))),
+        Section::new("Incidents", incidents),
         Section::new("Members", members.map(|member| member_row(member, leader))),
-        Section::new("Jobs", jobs.iter().map(|(name, job)| job_row(name, job))),
+        Section::new("Jobs", jobs),
         #[cfg(feature = "config")]
-        Section::new("Documents", crate::config::commands::rows(shared)),
+        Section::new(
+            "Documents",
+            crate::config::commands::rows(shared, &state.members),
+        ),
     ]
+}
+
+const NO_LEADER: &str = "no leader is known";
+
+fn no_leader_row(state: &ClusterState) -> Row {
+    let row = Row::new("leader").status(CheckStatus::Unknown);
+    match state.store {
+        Status::Unhealthy => row.message(format!("{NO_LEADER}; the store is unavailable")),
+        _ => row.message(NO_LEADER),
+    }
+}
+
+/// Why this member cannot tell whether the jobs run. Only the leader reports on them.
+fn doubt_about_jobs(state: &ClusterState) -> Option<String> {
+    let Some(leader) = &state.leader else {
+        return Some(NO_LEADER.to_owned());
+    };
+    let mut members = state.members.iter();
+    let is_seen = members.any(|member| member.id == *leader && member.is_present());
+    (!is_seen).then(|| format!("the status of the leader `{leader}` is unknown"))
 }
 
 fn incident_row(incident: Incident) -> Row {
@@ -34,6 +64,9 @@ fn incident_row(incident: Incident) -> Row {
 fn member_row(member: Member, leader: Option<&String>) -> Row {
     let is_leader = leader == Some(&member.id);
     let mut row = Row::new(member.id).status(member.status);
+    if is_leader {
+        row = row.highlight();
+    }
     if !member.failing.is_empty() {
         row = row.message(format!("failing: {}", member.failing.join(", ")));
     } else if member.status == CheckStatus::Unhealthy && !member.critical.is_empty() {
@@ -68,13 +101,14 @@ fn member_row(member: Member, leader: Option<&String>) -> Row {
     row
 }
 
-fn job_row(name: &str, job: &JobStatus) -> Row {
+fn job_row(name: &str, job: &JobStatus, doubt: Option<&str>) -> Row {
     let problem = job.problem();
-    let mut row = match &problem {
-        Some(problem) => Row::new(name)
+    let mut row = match (&problem, doubt) {
+        (Some(problem), _) => Row::new(name)
             .status(CheckStatus::Degraded)
             .message(problem),
-        None => Row::new(name).status(CheckStatus::Healthy),
+        (None, Some(doubt)) => Row::new(name).status(CheckStatus::Unknown).message(doubt),
+        (None, None) => Row::new(name).status(CheckStatus::Healthy),
     };
 
     let Some(rounds) = &job.state.rounds else {
@@ -83,8 +117,9 @@ fn job_row(name: &str, job: &JobStatus) -> Row {
     if let Some(at) = rounds.succeeded_ms {
         row = row.field("last success", Field::Time(clock::system_time(at)));
     }
-    // With a problem other than that of its rounds, the job does not follow its schedule.
-    if problem == rounds.problem() {
+    // Without a leader, or with a problem other than that of its rounds, the job does not follow
+    // its schedule.
+    if doubt.is_none() && problem == rounds.problem() {
         let next = match rounds.due_ms {
             Some(at) => Field::Time(clock::system_time(at)),
             None => text("running now"),

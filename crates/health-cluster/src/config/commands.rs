@@ -15,6 +15,7 @@ use super::bake::{BakePeriod, absent};
 use super::document::{Document, DocumentVersion, Proposal};
 use super::records::{DocumentRecords, HISTORY};
 use crate::clock::{rfc3339, system_time};
+use crate::membership::member::Member;
 use crate::membership::member_list::Liveness;
 use crate::shared::Shared;
 use crate::store::StoreError;
@@ -102,24 +103,23 @@ where
 }
 
 /// A row for each document, without its content.
-pub(crate) fn rows(shared: &Shared) -> Vec<Row> {
+pub(crate) fn rows(shared: &Shared, members: &[Member]) -> Vec<Row> {
     let documents = shared.documents.borrow().clone();
     let rows = documents
         .iter()
-        .map(|(name, document)| row(DocumentRecords { shared, name }, document));
+        .map(|(name, document)| row(name, document, members));
     rows.collect()
 }
 
-fn row(records: DocumentRecords<'_>, document: &Document) -> Row {
+fn row(name: &str, document: &Document, members: &[Member]) -> Row {
     let active = &document.active;
     let state = match (&document.proposal, &document.bake) {
         (Some(_), _) => "changing",
         (None, Some(_)) => "watched",
         (None, None) => "active",
     };
-    let (applied, users) = progress(records, active.version);
-    let applied = format!("{applied} of {users} members");
-    let row = Row::new(records.name)
+    let applied = describe_progress(name, active.version, members);
+    let row = Row::new(name)
         .message(&active.note)
         .field("state", Field::Text(state.to_owned()))
         .field("version", Field::Text(active.version.to_string()))
@@ -129,6 +129,23 @@ fn row(records: DocumentRecords<'_>, document: &Document) -> Row {
         return row;
     }
     row.field("changed", Field::Time(system_time(active.at_ms)))
+}
+
+/// On how many of its users the document has reached `version`: `2 of 3 members, 1 unknown`.
+fn describe_progress(name: &str, version: u64, members: &[Member]) -> String {
+    let users = members
+        .iter()
+        .filter(|member| member.config_version(name).is_some());
+    let (known, unknown): (Vec<_>, Vec<_>) = users.partition(|member| member.is_present());
+    let total = known.len() + unknown.len();
+    let applied = known
+        .iter()
+        .filter(|member| member.config_version(name) >= Some(version))
+        .count();
+    match unknown.len() {
+        0 => format!("{applied} of {total} members"),
+        unknown => format!("{applied} of {total} members, {unknown} unknown"),
+    }
 }
 
 #[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]

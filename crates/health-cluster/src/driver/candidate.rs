@@ -6,7 +6,7 @@ use std::time::Duration;
 
 #[cfg(feature = "admin")]
 use health_core::integration::Summary;
-use health_core::integration::lock;
+use health_core::integration::{lock, record_leader_change};
 use health_core::model::{KeptReady, ReadinessOverride};
 use health_core::{Probe, Reporter};
 
@@ -165,7 +165,17 @@ impl Callbacks for Candidate<'_> {
                 shared.context.wake_heartbeats.notify_one();
             }
         }
+
+        let before = state.leader();
         state.leader = leader.map(|(lease_record, expiry)| (lease_record.clone(), expiry));
+        let after = state.leader();
+        drop(state);
+
+        if before != after
+            && let Some(health) = shared.health.upgrade()
+        {
+            record_leader_change(&health, before, after);
+        }
     }
 
     fn on_step(&mut self, epoch: Option<u64>, now: Duration) {

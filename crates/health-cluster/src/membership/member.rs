@@ -140,10 +140,11 @@ pub struct Member {
     pub id: String,
     /// A random identifier of the process, which changes at each restart.
     pub incarnation: String,
-    /// The node's status. It is `Unknown` if the member is silent or has never joined.
+    /// The node's status. It is `Unknown` if the member has never joined, or has not been seen for
+    /// five [intervals](crate::ClusterBuilder::interval), even if the store is to blame.
     #[serde(deserialize_with = "read_status")]
     pub status: CheckStatus,
-    /// Whether the member is ready. It is false for a silent member, and for one that is not yet
+    /// Whether the member is ready. It is false for an unknown member, and for one that is not yet
     /// known to be running.
     pub ready: bool,
     /// The reason for the member's maintenance, or `None` if it is in service.

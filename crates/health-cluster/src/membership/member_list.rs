@@ -21,6 +21,7 @@
 //! | confirmed | this member or the leader saw its record appear or change, or it has sent a heartbeat | it may be shown as ready |
 //! | fresh | it was heard within the last 2 intervals | this member may rely on it to become unready |
 //! | silent | its silence exceeds 5 intervals | it is shown as unknown and unready |
+//! | unseen | nothing has shown it running within the last 5 intervals, by the clock | it is shown as unknown and unready, but no decision changes |
 //! | replaced | it was not heard since another process of its name appeared | budgets, restarts and jobs ignore it |
 //! | gone | its absence exceeds 10 minutes | it is no longer shown, and the leader deletes its record |
 //!
@@ -75,6 +76,8 @@ pub(crate) struct MemberList {
     updated: Duration,
     /// When all heartbeats were last read, unless a summary came after that.
     listed_at: Option<Duration>,
+    /// When the heartbeats or a summary were last read.
+    read_at: Duration,
     others: BTreeMap<MemberId, Entry>,
     /// The names of the expected members.
     pub(crate) expected: BTreeSet<String>,
@@ -90,6 +93,9 @@ struct Entry {
     first_seen: Duration,
     /// When the process was last known to run. The first read of a record does not prove that.
     heard_at: Option<Duration>,
+    /// When the process was last seen running. It differs from `heard_at` after an outage of the
+    /// store, because a record that has changed may be from the start of the outage.
+    seen_at: Duration,
     /// Whether the record was seen to appear or change. Until then a dead process may have left it
     /// behind.
     is_confirmed: bool,
@@ -177,6 +183,7 @@ impl Entry {
             read_interval,
             first_seen: now,
             heard_at: None,
+            seen_at: now,
             is_confirmed: false,
             received_at: None,
             stored_beat: heartbeat.beat,
@@ -190,6 +197,7 @@ impl Entry {
     /// Records that the process runs.
     fn hear(&mut self, now: Duration) {
         self.heard_at = Some(now);
+        self.seen_at = now;
         self.silence = Duration::ZERO;
         self.absence = Duration::ZERO;
     }
@@ -281,6 +289,10 @@ impl Entry {
         self.silence > self.interval() * SILENT_INTERVALS
     }
 
+    fn is_unseen(&self, now: Duration) -> bool {
+        !self.is_within(Some(self.seen_at), SILENT_INTERVALS, now)
+    }
+
     /// Whether the silence is at most [`FRESH_INTERVALS`]. Unlike freshness, this needs no proof
     /// that the process runs.
     fn has_short_silence(&self) -> bool {
@@ -315,6 +327,7 @@ impl MemberList {
             interval,
             updated: Duration::ZERO,
             listed_at: None,
+            read_at: Duration::ZERO,
             others: BTreeMap::new(),
             expected: BTreeSet::new(),
         }
@@ -325,6 +338,9 @@ impl MemberList {
         let elapsed = self.advance(now);
         let has_just_listed = self.has_just_listed(now);
         self.listed_at = Some(now);
+        let last_read = std::mem::replace(&mut self.read_at, now);
+        let follows_outage = now > last_read + self.interval * SILENT_INTERVALS;
+
         let mut before = std::mem::take(&mut self.others);
         for heartbeat in heartbeats {
             let id = heartbeat.member.member_id();
@@ -332,7 +348,11 @@ impl MemberList {
                 is_confirmed: has_just_listed,
                 ..Entry::new(&heartbeat, self.interval, now)
             });
+            let seen_at = entry.seen_at;
             entry.merge_record(heartbeat, elapsed, now);
+            if follows_outage {
+                entry.seen_at = seen_at;
+            }
             self.others.insert(id, entry);
         }
         self.others.remove(&self.me);
@@ -348,6 +368,7 @@ impl MemberList {
     pub(crate) fn observe_summary(&mut self, summary: &[SummaryEntry], now: Duration) {
         let elapsed = self.advance(now);
         self.listed_at = None;
+        self.read_at = now;
         let mut before = std::mem::take(&mut self.others);
         let lists_me = summary
             .iter()
@@ -425,13 +446,23 @@ impl MemberList {
         iter::once(me).chain(others).collect()
     }
 
-    /// All members that are expected or not gone, sorted by name.
+    /// All members that are expected or not gone, sorted by name, as decisions see them: a silent
+    /// member is unknown.
     pub(crate) fn members(&self, me: Member, now: Duration) -> Vec<Member> {
+        self.list(me, now, Entry::is_silent)
+    }
+
+    /// The same members as operators see them: an unseen member is unknown too.
+    pub(crate) fn shown_members(&self, me: Member, now: Duration) -> Vec<Member> {
+        self.list(me, now, |entry| entry.is_silent() || entry.is_unseen(now))
+    }
+
+    fn list(&self, me: Member, now: Duration, is_unknown: impl Fn(&Entry) -> bool) -> Vec<Member> {
         let others = self.listed().map(|(_, entry)| {
             let mut member = entry.heartbeat.member.clone();
-            member.seen = Some(now.saturating_sub(entry.last_seen()));
+            member.seen = Some(now.saturating_sub(entry.seen_at));
             member.ready &= entry.is_confirmed;
-            if entry.is_silent() {
+            if is_unknown(entry) {
                 member.status = CheckStatus::Unknown;
                 member.ready = false;
             }
@@ -869,6 +900,32 @@ pub(crate) mod tests {
             );
         }
         assert_eq!(member_list.gone().len(), 1);
+    }
+
+    #[test]
+    fn without_the_store_a_member_is_shown_as_unknown_but_does_not_fall_silent() {
+        fn is_shown(list: &MemberList, now: Duration, index: usize) -> bool {
+            list.shown_members(Member::default(), now)[index].is_present()
+        }
+
+        // The store is down from 2 s to 20 s. `b` writes once more at its start, and crashes.
+        assert_timeline(
+            30,
+            |list, at, now| {
+                if !(2..20).contains(&at) {
+                    let heartbeats =
+                        vec![heartbeat("b", at.min(2), true), heartbeat("c", at, true)];
+                    list.observe_store(heartbeats, now);
+                }
+            },
+            &[
+                ("b shown", 0..7, |list, now| is_shown(list, now, 1)),
+                ("c unknown", 7..21, |list, now| !is_shown(list, now, 2)),
+                ("b counts for decisions", 0..26, |list, now| {
+                    list.members(Member::default(), now)[1].is_present()
+                }),
+            ],
+        );
     }
 
     fn id(name: &str) -> MemberId {

@@ -2,11 +2,12 @@
 
 use health_cluster::{Job, MemoryStore};
 use health_core::extension::Field;
-use health_core::integration::extension_sections;
-use health_core::{Health, check_fn};
+use health_core::integration::{Subject, extension_sections, timeline};
+use health_core::{CheckStatus, Health, check_fn};
 use tokio::time::sleep;
 
-use super::{LEASE, field, join, table};
+use super::faulty_store::{Fault, FaultyStore};
+use super::{LEASE, builder, crash, field, join, list, node, table, wait_for_leadership};
 
 /// Each table as `TITLE: NAME NAME`.
 fn tables(health: &Health) -> Vec<String> {
@@ -53,5 +54,81 @@ async fn each_kind_has_its_own_table_while_it_has_rows() {
     ] {
         let row = &table(health, title)[0];
         assert!(matches!(field(row, name), Some(Field::Time(_))), "{row:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_a_member_cannot_see_without_the_store_is_unknown() {
+    let store = FaultyStore::default();
+    let mut members = Vec::new();
+    for name in ["a", "b"] {
+        let health = node(name);
+        let cluster = builder(&health).join(store.clone()).await.unwrap();
+        let job = Job::every("import", LEASE, |_| async {}).timeout(LEASE);
+        cluster.spawn_job(job).unwrap();
+        #[cfg(feature = "config")]
+        {
+            let limit = cluster.register_config("limit", |_: &u32| Ok::<_, String>(()));
+            limit.await.unwrap();
+        }
+        members.push((health, cluster));
+        sleep(LEASE * 2).await;
+    }
+    let (health, cluster) = &members[1];
+    let mut events = cluster.subscribe();
+    assert_eq!(table(health, "Jobs")[0].status, Some(CheckStatus::Healthy));
+
+    store.set(Fault::Stalls);
+    sleep(LEASE * 3).await;
+    assert_eq!(list(cluster)[0], ("a".into(), CheckStatus::Unknown, false));
+    let message = &table(health, "Leader")[0].message;
+    assert_eq!(message, "no leader is known; the store is unavailable");
+    let job = &table(health, "Jobs")[0];
+    assert_eq!(job.status, Some(CheckStatus::Unknown));
+    assert_eq!(field(job, "next attempt"), None);
+    #[cfg(feature = "config")]
+    assert_eq!(
+        field(&table(health, "Documents")[0], "applied on"),
+        Some(&Field::Text("1 of 2 members, 1 unknown".into()))
+    );
+
+    store.set(Fault::None);
+    sleep(LEASE * 3).await;
+    assert_eq!(list(cluster)[0], ("a".into(), CheckStatus::Healthy, true));
+    assert_eq!(table(health, "Jobs")[0].status, Some(CheckStatus::Healthy));
+    assert_eq!(tables(health)[0], "Members: a b");
+    while let Ok(event) = events.try_recv() {
+        let is_about_leader = matches!(event, health_cluster::ClusterEvent::LeaderChanged { .. });
+        assert!(is_about_leader, "no member has left: {event:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_member_shows_a_new_leader_in_its_timeline_and_its_table() {
+    let store = MemoryStore::new();
+    let (first_node, first) = join("a", &store).await;
+    wait_for_leadership(&first).await;
+    let others = [join("b", &store).await, join("c", &store).await];
+    sleep(LEASE * 2).await;
+
+    crash(&first_node).await;
+    sleep(LEASE * 10).await;
+    let leader = others[0].1.state().leader.unwrap();
+    assert_ne!(leader, "a");
+    for (health, _) in &others {
+        let changes = timeline(health).changes;
+        let leaders = changes
+            .iter()
+            .rev()
+            .filter_map(|change| match &change.subject {
+                Subject::Leader { to, .. } => to.as_deref(),
+                _ => None,
+            });
+        assert_eq!(leaders.collect::<Vec<_>>(), ["a", &leader]);
+
+        let mut rows = table(health, "Members");
+        rows.retain(|row| row.is_highlighted);
+        let names: Vec<_> = rows.iter().map(|row| &row.name).collect();
+        assert_eq!(names, [&leader]);
     }
 }
