@@ -49,7 +49,8 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
         row = row.field("lag", Field::Seconds(lag.as_secs_f64()));
     }
     if let Some(predicted) = status.predicted {
-        row = row.field("predicted", prediction(status, predicted));
+        let column = format!("predicted in {}", DisplayDuration(predicted.horizon));
+        row = row.field(column, prediction(status, predicted));
     }
 
     let points: Vec<_> = status
@@ -229,7 +230,7 @@ mod tests {
             (45_000, after_a_peak, true, "catches up in 40 s (31–51 s)"),
         ] {
             let row = row_after_bulk_write(size);
-            assert_eq!(field(&row, "predicted"), Some(&predicted), "{size}");
+            assert_eq!(field(&row, "predicted in 60 s"), Some(&predicted), "{size}");
             assert_eq!(field(&row, "critical in").is_some(), has_breach, "{size}");
             assert!(row.message.ends_with(ending), "{}", row.message);
         }
