@@ -39,7 +39,8 @@
 //!   ignored.
 //! - Freshness expires by the clock. The timers advance only when a source is merged, and a gap
 //!   between two merges counts as at most two of this member's intervals. So a member that is cut
-//!   off soon has no fresh peers, but does not conclude that they are silent.
+//!   off soon has no fresh peers, and shows them as unknown, but does not conclude that they are
+//!   silent.
 //! - Absence does not grow while the store is down, because the successor of a process could not be
 //!   seen.
 //! - While a heartbeat is *recent*, which means that it came from the store or a peer within 5

@@ -283,7 +283,7 @@ fn a_failing_probe_names_only_the_checks_that_fail_it() {
     assert_eq!(failures(&mut engine), expected);
 
     let startup = spec("warm", |spec| {
-        spec.probes = spec.probes.with(Probe::Startup)
+        spec.probes = spec.probes.with(Probe::Startup);
     });
     let key = engine.register_reporter(startup, at(10)).unwrap();
     engine.report(key, result(Unhealthy), None, at(10));
