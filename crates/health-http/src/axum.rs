@@ -12,7 +12,7 @@ use crate::drain::DrainLayer;
 use crate::service::HealthService;
 
 /// The built-in paths of a [`HealthService`].
-const PATHS: [&str; 33] = [
+const PATHS: [&str; 34] = [
     "/health",
     "/health/ready",
     "/health/readiness",
@@ -41,6 +41,7 @@ const PATHS: [&str; 33] = [
     "/health/extensions/{name}",
     "/health/events",
     "/health/ui",
+    "/health/ui/",
     "/health/ui/state",
     "/metrics",
     "/actuator/health",

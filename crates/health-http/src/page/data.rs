@@ -2,20 +2,25 @@
 
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 
 use health_core::extension::Row;
-use health_core::integration::{Change, Subject, extension_sections, millis, timeline};
+use health_core::integration::{
+    Change, Overview, ProbeFailure, Subject, extension_sections, millis, overview,
+};
 use health_core::model::{Cause, History, ReadinessOverride};
 use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Report, Status};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::clock;
-use crate::formats::json;
 use crate::formats::time::unix_millis;
+use crate::formats::{is_passing, json};
 
 /// How many past runs of a check are shown.
 const RUNS: usize = 30;
+/// How many of the checks that cause a banner are named in it.
+const MAX_CAUSES: usize = 3;
 /// Changes are sent again for this long, in milliseconds, because an event can arrive after its
 /// time.
 const OVERLAP: u64 = 2_000;
@@ -29,7 +34,11 @@ struct StateJson<'a> {
     status: NodeStatus,
     message: &'a str,
     readiness_override: Option<&'a ReadinessOverride>,
-    since: Option<u64>,
+    /// Why liveness fails, why readiness fails, and why a budget keeps the node ready.
+    not_live: Option<BannerJson<'a>>,
+    not_ready: Option<BannerJson<'a>>,
+    kept_ready: Option<BannerJson<'a>>,
+    since: u64,
     start_time: u64,
     score: f64,
     /// Changes when a check is added or removed, or another process responds. Then the page
@@ -37,7 +46,22 @@ struct StateJson<'a> {
     registry: String,
     checks: Vec<PageCheckJson<'a>>,
     transitions: Vec<Transition<'a>>,
+    dropped_transitions: u64,
     sections: Vec<SectionJson<'a>>,
+}
+
+/// A banner shows its causes, or its message if it has none.
+#[derive(Serialize)]
+struct BannerJson<'a> {
+    message: &'a str,
+    causes: Vec<CauseJson<'a>>,
+    more_causes: usize,
+}
+
+#[derive(Serialize)]
+struct CauseJson<'a> {
+    name: &'a str,
+    reason: Cow<'a, str>,
 }
 
 #[derive(Serialize)]
@@ -47,6 +71,8 @@ struct PageCheckJson<'a> {
     cause: Cause,
     enabled: bool,
     impact: Impact,
+    /// Whether its failure restarts the node, whatever its impact.
+    counts_for_liveness: bool,
     message: Cow<'a, str>,
     description: &'a str,
     tags: &'a [String],
@@ -76,11 +102,26 @@ struct SectionJson<'a> {
 
 /// The data. If a time in milliseconds is given, only the checks that changed `after` it are
 /// included.
-pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
-    let report = health.report();
+pub(super) fn render(
+    health: &Health,
+    after: Option<u64>,
+    live_fails_while_stopping: bool,
+) -> Vec<u8> {
+    let Overview {
+        report,
+        since,
+        readiness,
+        liveness,
+        timeline,
+    } = overview(health);
     let now = unix_millis(clock::wall());
-    let timeline = timeline(health);
     let sections = extension_sections(health);
+
+    let mut not_live = liveness.as_ref().map(BannerJson::of_probe);
+    if live_fails_while_stopping && report.status == NodeStatus::Stopping {
+        not_live.get_or_insert_with(|| BannerJson::new(&report.message, &[]));
+    }
+
     // If the clock was set back, nothing would seem new.
     let after = after.filter(|after| *after <= now);
     let checks = report
@@ -96,7 +137,10 @@ pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
         status: report.status,
         message: &report.message,
         readiness_override: report.readiness_override.as_ref(),
-        since: timeline.since.map(unix_millis),
+        not_live,
+        not_ready: readiness.as_ref().map(BannerJson::of_probe),
+        kept_ready: BannerJson::of_budget(&report),
+        since: unix_millis(since),
         start_time: unix_millis(report.start_time),
         score: report.score,
         registry: registry(&report),
@@ -106,6 +150,7 @@ pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
             .iter()
             .map(|change| transition(change))
             .collect(),
+        dropped_transitions: timeline.dropped,
         sections: sections
             .values()
             .flatten()
@@ -118,6 +163,36 @@ pub(super) fn render(health: &Health, after: Option<u64>) -> Vec<u8> {
     })
 }
 
+impl<'a> BannerJson<'a> {
+    fn new(message: &'a str, checks: &[&'a Arc<CheckState>]) -> Self {
+        let causes = checks.iter().take(MAX_CAUSES).map(|&check| CauseJson {
+            name: check.name(),
+            reason: check.reason(),
+        });
+        Self {
+            message,
+            causes: causes.collect(),
+            more_causes: checks.len().saturating_sub(MAX_CAUSES),
+        }
+    }
+
+    fn of_probe(failure: &'a ProbeFailure) -> Self {
+        Self::new(&failure.message, &Vec::from_iter(&failure.checks))
+    }
+
+    /// The reason of each check says why the node stays ready.
+    fn of_budget(report: &'a Report) -> Option<Self> {
+        let Some(ReadinessOverride::KeptReady(_)) = report.readiness_override else {
+            return None;
+        };
+        let kept = report.checks.iter().filter(|check| {
+            check.kept_ready().is_some() && check.is_counted() && !is_passing(check)
+        });
+        let kept: Vec<_> = kept.collect();
+        Some(Self::new(&report.message, &kept))
+    }
+}
+
 /// An entry of the timeline.
 #[derive(Serialize)]
 struct Transition<'a> {
@@ -125,8 +200,10 @@ struct Transition<'a> {
     seq: u64,
     at: u64,
     subject: &'a str,
-    from: &'static str,
-    to: &'static str,
+    from: &'a str,
+    to: &'a str,
+    /// The status that gives the entry its icon and colour. The name of a leader has none.
+    status: Option<&'a str>,
     message: String,
 }
 
@@ -141,7 +218,13 @@ fn transition(change: &Change) -> Transition<'_> {
             };
             (subject, from.as_str(), to.as_str())
         }
+        Subject::Leader { from, to } => {
+            let [from, to] = [from, to].map(|name| name.as_deref().unwrap_or("unknown"));
+            ("the leader", from, to)
+        }
     };
+    let is_name = matches!(change.subject, Subject::Leader { to: Some(_), .. });
+
     let flaps = (change.count > 1).then(|| format!("flapped {} times", change.count));
     let parts: Vec<_> = flaps.into_iter().chain(change.reason.clone()).collect();
     Transition {
@@ -150,6 +233,7 @@ fn transition(change: &Change) -> Transition<'_> {
         subject,
         from,
         to,
+        status: (!is_name).then_some(to),
         message: parts.join("; "),
     }
 }
@@ -181,6 +265,7 @@ impl<'a> PageCheckJson<'a> {
             cause: check.cause(),
             enabled: check.is_enabled(),
             impact: check.spec().impact(),
+            counts_for_liveness: check.spec().impact_for(Probe::Live) == Some(Impact::Critical),
             message,
             description: check.spec().description(),
             tags: check.spec().tags(),

@@ -2,7 +2,8 @@
 //!
 //! Each path exists with and without `/health` before it.
 //! Paths are compared as they are sent: `//health`, `/live/` and
-//! `%2e` are other paths, which do not exist. Only five paths also exist with a trailing slash.
+//! `%2e` are other paths, which do not exist. Only the page and five probes also exist with a
+//! trailing slash.
 
 use health_core::Probe;
 
@@ -89,7 +90,7 @@ pub(crate) fn route(path: &str) -> Option<Route<'_>> {
         "/checks" => Route::Checks,
         "/summary" => Route::Summary,
         "/events" => Route::Events,
-        "/ui" => Route::Page,
+        "/ui" | "/ui/" => Route::Page,
         "/ui/state" => Route::PageState,
         "/metrics" => Route::Metrics,
         "/cluster" => Route::Extension("cluster"),
@@ -168,6 +169,7 @@ mod tests {
             ("/health/cluster", Some(Route::Extension("cluster"))),
             ("/health/extensions/lag", Some(Route::Extension("lag"))),
             ("/health/ui", Some(Route::Page)),
+            ("/health/ui/", Some(Route::Page)),
             ("/health/ui/state", Some(Route::PageState)),
             ("/health/ui/other", None),
             ("/metrics", Some(Route::Metrics)),

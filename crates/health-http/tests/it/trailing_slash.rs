@@ -1,4 +1,4 @@
-//! Five paths are also served with a trailing slash. All others stay the application's.
+//! The page and five probes are also served with a trailing slash. All others stay the application's.
 #![allow(
     clippy::unwrap_used,
     reason = "tests: a helper that panics fails the test that called it"
@@ -58,6 +58,18 @@ async fn the_fallback_of_an_application_gets_only_the_other_paths() {
             let path = format!("/api{path}");
             assert_eq!(axum_status(&nested, &path).await, expected, "{path}");
         }
+    }
+}
+
+#[cfg(feature = "ui")]
+#[tokio::test]
+async fn the_page_is_served_with_a_trailing_slash_if_it_is_served_without() {
+    let (health, _db) = unhealthy_node();
+    let details = HealthService::builder(&health).details().build();
+    for (endpoints, expected) in [(details, 200), (HealthService::from(&health), FALLBACK)] {
+        let app = axum_app().with_health(endpoints.clone());
+        assert_eq!(axum_status(&app, "/health/ui/").await, expected);
+        assert_eq!(actix_status(&endpoints, "/health/ui/").await, expected);
     }
 }
 

@@ -6,6 +6,7 @@
 
 mod accessible;
 mod browser;
+mod cluster;
 mod connection;
 mod console;
 mod guarded;
@@ -13,6 +14,7 @@ mod keyboard;
 mod layout;
 mod many;
 mod preferences;
+mod reasons;
 mod rows;
 mod sections;
 mod served;

@@ -112,10 +112,60 @@ async fn the_timeline_summarizes_flapping_and_tells_its_last_state() {
         cache.set_healthy();
     }
     cache.set_unhealthy("gone");
-    tokio::time::sleep(Duration::from_secs(10)).await;
-    let timeline = node_timeline(&service).await;
     let summary = "degraded degraded flapped 196 times; 1 of 1 check not healthy: cache";
-    assert_eq!(timeline[6..], [summary]);
+
+    // Neither the summary nor its time changes when the log gets it.
+    for _ in 0..2 {
+        assert_eq!(node_timeline(&service).await[6..], [summary]);
+        let state = get(&service, "/health/ui/state").await.json();
+        let newest = &state["transitions"][0];
+        assert_eq!(newest["to"], state["status"]);
+        assert_eq!(newest["at"], state["since"]);
+        tokio::time::sleep(Duration::from_secs(10)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_the_node_survives_a_burst_of_changes_of_checks() {
+    let (health, service) = node();
+    let register = |spec| {
+        let reporter = health.register_reporter(spec).unwrap();
+        reporter.set_healthy();
+        reporter
+    };
+    let db = register(ReporterSpec::new("db").critical());
+    let others: Vec<_> = (0..300)
+        .map(|number| register(ReporterSpec::new(format!("noop-{number}"))))
+        .collect();
+    health.start().unwrap();
+    db.set_unhealthy("gone");
+    db.set_healthy();
+    for other in &others {
+        other.set_degraded("late");
+    }
+
+    let state = get(&service, "/health/ui/state").await.json();
+    let entries = state["transitions"].as_array().unwrap();
+    let readiness = entries.iter().filter(|it| it["subject"] == "readiness");
+    let messages: Vec<_> = readiness.map(|entry| &entry["message"]).collect();
+    assert_eq!(messages, ["", "db: gone", ""]);
+    // 302 changes of checks, 4 of the node's status, and 3 of its readiness.
+    assert_eq!(entries.len(), 200);
+    assert_eq!(state["dropped_transitions"], 109);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_page_agrees_with_a_liveness_that_fails_while_stopping() {
+    let (health, plain) = node();
+    let strict = HealthService::builder(&health).details();
+    let strict = strict.live_fails_while_stopping().build();
+    health.start().unwrap();
+    health.begin_shutdown();
+    for (service, fails) in [(plain, false), (strict, true)] {
+        let state = get(&service, "/health/ui/state").await.json();
+        assert_eq!(state["not_ready"]["message"], "stopping");
+        assert_eq!(state["not_live"].is_object(), fails);
+    }
 }
 
 #[tokio::test(start_paused = true)]

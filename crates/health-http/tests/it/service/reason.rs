@@ -1,5 +1,5 @@
-//! If a probe fails for another reason than a check, the Kubernetes text format has a line for the
-//! reason.
+//! A probe that fails says why. If the reason is not a check, the Kubernetes text format has a line
+//! for it.
 
 use std::time::Duration;
 
@@ -99,4 +99,36 @@ async fn status_only_shows_only_the_verdict() {
     let service = HealthService::builder(&health).status_only().build();
     let expected = failed("readyz check failed\n");
     assert_eq!(text(&service, "/readyz?verbose").await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_probe_names_only_the_checks_that_fail_it_and_only_with_details() {
+    let health = Health::new();
+    let _parts = [
+        (ReporterSpec::new("cluster"), "the store is unavailable"),
+        (ReporterSpec::new("key").live(), "the file is missing"),
+        (ReporterSpec::new("postgres").critical(), "refused"),
+    ]
+    .map(|(spec, message)| {
+        let part = health.register_reporter(spec).unwrap();
+        part.set_unhealthy(message);
+        part
+    });
+    health.start().unwrap();
+
+    let details = HealthService::builder(&health).details().build();
+    for (path, expected) in [
+        ("/readyz", "postgres: refused"),
+        ("/livez", "key: the file is missing"),
+        (
+            "/health",
+            "3 of 3 checks not healthy: postgres, cluster, key",
+        ),
+    ] {
+        assert_eq!(get(&details, path).await.json()["message"], expected);
+    }
+
+    let expected = r#"{"ready":false,"status":"unhealthy","message":"unhealthy"}"#;
+    let status_only = HealthService::from(&health);
+    assert_eq!(text(&status_only, "/readyz").await, failed(expected));
 }

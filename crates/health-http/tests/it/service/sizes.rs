@@ -14,7 +14,7 @@ async fn a_probe_body_is_small_whatever_fails() {
         let name = format!("{n:04}-{}", "x".repeat(59));
         health
             .register(
-                check_fn(name, |_| async { Outcome::unhealthy("m".repeat(500)) })
+                check_fn(name, |_| async { Outcome::unhealthy("m\"é".repeat(125)) })
                     .critical()
                     .live(),
             )
@@ -22,8 +22,10 @@ async fn a_probe_body_is_small_whatever_fails() {
     }
     health.start().unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
-    for path in ["/ready", "/live", "/startup"] {
-        let reply = get(&service, path).await;
+    let formats = ["native", "components", "ietf", "actuator", "microprofile"];
+    let probes = ["/ready", "/live", "/startup"].into_iter();
+    for path in probes.flat_map(|probe| formats.map(|name| format!("{probe}?format={name}"))) {
+        let reply = get(&service, &path).await;
         assert!(
             reply.text.len() < 1024,
             "{path}: {} bytes",

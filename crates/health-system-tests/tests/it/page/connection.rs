@@ -9,7 +9,7 @@ use health_testkit::server::free_port;
 
 use super::browser::{Browser, browse};
 use super::served::Served;
-use crate::process::Node;
+use crate::process::{Directory, Node};
 
 const LOST: &str = "!document.getElementById('lost').hidden";
 const LIVE: &str = "document.getElementById('connection').dataset.live === 'true'";
@@ -26,6 +26,10 @@ async fn assert_lost(browser: &Browser) {
     assert_eq!(browser.eval(shown).await, true);
     let grey = "getComputedStyle(document.getElementById('main')).filter";
     assert_eq!(browser.eval(grey).await, "grayscale(1)");
+    let header = "['#node-message', '#facts dt'].map((it) => document.querySelector(it)).every((it) => \
+                  getComputedStyle(it, '::before').content.startsWith('\"was') && \
+                  getComputedStyle(it.closest('#node-message, #facts')).filter === 'grayscale(1)')";
+    assert_eq!(browser.eval(header).await, true);
 }
 
 #[test]
@@ -108,9 +112,7 @@ fn a_hanging_node_is_lost() {
         node.signal("STOP");
         assert_lost(browser).await;
         // The timeout is 12 s, although the stream is still open. The margin is for a busy machine.
-        let silence = browser
-            .eval("window.lost_at - Math.min(lastDataAt, lastStateAt)")
-            .await;
+        let silence = browser.eval("window.lost_at - lastStateAt").await;
         let silence = Duration::from_secs_f64(silence.as_f64().unwrap() / 1000.0);
         assert!(silence > Duration::from_secs(11), "{silence:?}");
         assert!(silence < Duration::from_secs(25), "{silence:?}");
@@ -211,6 +213,57 @@ fn the_page_is_live_without_the_event_stream() {
                    () => reject(new Error('cut'))))) && true")
             .await;
         assert_lost(browser).await;
+    });
+}
+
+/// A browser opens at most six connections to a host.
+#[test]
+fn six_pages_of_one_node_do_not_block_each_other() {
+    /// Records whether the page has an open stream, and whether it has ever claimed a loss.
+    const WATCH: &str = "(() => { const originalFetch = window.fetch; window.fetch = (url, options) => { \
+        if (url.includes('events')) window.stream = options.signal; return originalFetch(url, options); }; \
+        new MutationObserver(() => { window.wasLost ||= document.getElementById('lost')?.hidden === false; }) \
+        .observe(document, { subtree: true, attributeFilter: ['hidden'] }); })()";
+    let set_hidden = |hidden| {
+        format!(
+            "Object.defineProperty(document, 'hidden', {{ value: {hidden}, configurable: true }}), \
+             document.dispatchEvent(new Event('visibilitychange'))"
+        )
+    };
+    let directory = Directory::new("page-tabs");
+    directory.write("db");
+    let check = directory.check("db", ":critical");
+    let node = Node::start(&["--without-own-checks", "--file-check", &check]);
+
+    browse(async |browser| {
+        let watch = serde_json::json!({ "source": WATCH });
+        let open = async || {
+            let command = "Page.addScriptToEvaluateOnNewDocument";
+            browser.emulate(command, watch.clone()).await;
+            browser.open_page(&node.address).await;
+        };
+
+        // A hidden page gives up its stream, and still follows the node.
+        open().await;
+        browser.until("window.stream?.aborted === false").await;
+        browser.eval(&set_hidden(true)).await;
+        assert_eq!(browser.eval("stream.aborted").await, true);
+        directory.remove("db");
+        browser
+            .until("document.title.endsWith(': unhealthy')")
+            .await;
+        assert_eq!(browser.eval("stream.aborted").await, true);
+        browser.eval(&set_hidden(false)).await;
+        browser.until("!stream.aborted").await;
+
+        // Windows are all visible.
+        for _ in 0..5 {
+            browser.open_window().await;
+            open().await;
+        }
+        directory.write("db");
+        browser.until("document.title.endsWith(': healthy')").await;
+        assert_eq!(browser.eval("!!window.wasLost").await, false);
     });
 }
 

@@ -14,7 +14,9 @@ fn requests_go_to_the_node_only() {
     let check = directory.check("cache", "");
     let node = Node::start(&["--file-check", &check, "--interval", "50ms"]);
     browse(async |browser| {
-        browser.open_page(&node.address).await;
+        // With a trailing slash, the relative URLs need another base.
+        let url = format!("{}/health/ui/", node.address);
+        browser.go_to_url(&url).await;
         browser
             .until("performance.getEntriesByType('resource').length >= 4")
             .await;

@@ -3,9 +3,11 @@
 use fantoccini::key::Key;
 use health_core::ReporterSpec;
 use health_http::Token;
+use health_testkit::server::free_port;
 
 use super::browser::browse;
 use super::served::Served;
+use crate::process::{Directory, Node};
 
 #[test]
 fn nothing_is_shown_without_a_token() {
@@ -115,5 +117,67 @@ fn a_revoked_token_clears_the_page() {
         browser
             .until("document.getElementById('connection').dataset.live === 'true'")
             .await;
+    });
+}
+
+#[test]
+fn nothing_is_shown_until_a_token_is_accepted() {
+    const FIRST: &str = "Zm9vYmFy0123456789";
+    const SECOND: &str = "YW5vdGhlcg0123456789";
+    let directory = Directory::new("page-token");
+    let check = directory.check("payroll", ":critical");
+    let listen = format!("127.0.0.1:{}", free_port());
+    let start = |token| {
+        let file = directory.path("token");
+        std::fs::write(&file, token).unwrap();
+        let file = file.to_str().unwrap();
+        Node::start_as(&[
+            "--listen",
+            &listen,
+            "--token-file",
+            file,
+            "--file-check",
+            &check,
+        ])
+    };
+    let node = start(FIRST);
+
+    browse(async |browser| {
+        let login = "!document.getElementById('login').hidden";
+        let has_details = "[...document.querySelectorAll('header, main')]\
+                           .some((it) => /payroll|Replication/.test(it.textContent))";
+        let submit = async |token: &str| {
+            browser.until(login).await;
+            let paste = format!("document.getElementById('token').value = {token:?}");
+            browser.eval(&paste).await;
+            browser.click("#login button").await;
+        };
+
+        browser.go_to(&node.address).await;
+        submit(FIRST).await;
+        browser.until(has_details).await;
+
+        drop(node);
+        let node = start(SECOND);
+        browser.until(login).await;
+        drop(node);
+        submit("any text").await;
+        browser
+            .until("!document.getElementById('lost').hidden")
+            .await;
+        assert_eq!(browser.eval(has_details).await, false);
+
+        // The node would refuse a header of this size before it looks at the token.
+        let node = start(SECOND);
+        submit(&"x".repeat(20_000)).await;
+        browser
+            .until("document.getElementById('login-error').innerText.includes('too long')")
+            .await;
+        browser.go_to(&node.address).await;
+        submit(SECOND).await;
+        browser.until(has_details).await;
+
+        // An accepted token survives a reload.
+        browser.open_page(&node.address).await;
     });
 }

@@ -179,7 +179,7 @@ fn a_long_message_breaks_neither_a_short_name_nor_a_legend_entry() {
         .field("leader", Field::Text("orders_primary_1".to_owned()))
         .field("lag", Field::Seconds(12.0))
         .field(
-            "predicted",
+            "predicted in 60 s",
             Field::Text("falls to 0 ms after a peak".to_owned()),
         )
         .field("lag over time", Field::Series(series))

@@ -119,3 +119,70 @@ fn a_row_that_moves_keeps_focus_and_stays_open() {
         assert_eq!(browser.eval(kept).await, true, "a left it");
     });
 }
+
+#[test]
+fn an_update_keeps_a_selection_a_folded_group_and_the_focus() {
+    let directory = Directory::new("page-reading");
+    let check = directory.check("db", ":critical");
+    let node = Node::start(&[
+        "--file-check",
+        &check,
+        "--checks",
+        "61",
+        "--without-own-checks",
+        "--apply-time",
+        "0",
+    ]);
+
+    browse(async |browser| {
+        let updates = async || {
+            browser.eval("window.updates = 0").await;
+            browser.until("(refresh(), window.updates >= 3)").await;
+        };
+        let search = async |text: &str| {
+            let set = format!(
+                "(() => {{ const it = document.getElementById('search'); it.value = {text:?}; \
+                 it.dispatchEvent(new Event('input')); }})()"
+            );
+            browser.eval(&set).await;
+        };
+        browser.open_page(&node.address).await;
+        browser
+            .until("document.querySelector('.chart .forecast')")
+            .await;
+        browser.eval(COUNT_UPDATES).await;
+
+        let select = "getSelection().selectAllChildren(document.querySelector('.card tbody th'))";
+        browser.eval(select).await;
+        updates().await;
+        assert_eq!(browser.eval("String(getSelection())").await, "replica");
+
+        let finds_db = "!checks.get('db').row.hidden";
+        search("unhealthy").await;
+        assert_eq!(browser.eval(finds_db).await, true);
+        search("healthy").await;
+        assert_eq!(browser.eval(finds_db).await, false);
+
+        let is_open = "groups.get('healthy').box.open";
+        assert_eq!(browser.eval(is_open).await, true);
+        browser
+            .click(".group:has(.check[data-state=healthy]) > summary")
+            .await;
+        updates().await;
+        assert_eq!(browser.eval(is_open).await, false);
+
+        // The row moves into a group that is folded because of its size.
+        search("").await;
+        browser
+            .eval("checks.get('db').row.firstChild.focus()")
+            .await;
+        directory.write("db");
+        browser
+            .until("checks.get('db').check.status === 'healthy'")
+            .await;
+        updates().await;
+        let has_focus = "document.activeElement === checks.get('db').row.firstChild";
+        assert_eq!(browser.eval(has_focus).await, true);
+        assert_eq!(browser.console().await, Vec::<String>::new());
+    });
+}

@@ -1,0 +1,157 @@
+// Loads the state of the node, and asks for a token if the node needs one.
+//
+// Only the requests for the state decide whether the page is connected. The event stream just tells
+// the page to send the next one early, so the page also works without it.
+
+// The URLs are relative, so that the page works behind a prefix.
+const STATE = "ui/state";
+const EVENTS = "events";
+
+const REFRESH_INTERVAL = 2_000;
+// The time between two requests while events keep arriving, and before a failed one is repeated.
+const SHORT_INTERVAL = 250;
+const REQUEST_TIMEOUT = 12_000;
+// A browser opens only six connections to a host, and each stream takes one. A request that waits
+// this long may be waiting for a connection, so the page then does without its stream for a while.
+const SLOW_REQUEST = 1_000;
+const STREAM_PAUSE = 15_000;
+// The longest token that a node can have.
+const MAX_TOKEN = 256;
+
+let node = null; // the latest state
+let live = false;
+let lastStateAt = 0; // by the monotonic clock of the browser
+let token = sessionStorage.getItem("health-token") ?? "";
+let needsToken = false;
+
+let refreshing = null; // the AbortController of the request in flight
+let refreshAgain = false;
+let nextRefresh = null;
+let failures = 0;
+
+let eventStream = null; // the AbortController of the open stream
+let streamPausedUntil = 0;
+
+class Unauthorized extends Error {}
+
+async function request(path, signal) {
+  // Such a request would fail in the same way as one to a node that is down.
+  if (/[^ -~]/.test(token)) throw new Unauthorized("The token contains a character that is not allowed.");
+  if (token.length > MAX_TOKEN) throw new Unauthorized(`The token is too long: it can have at most ${MAX_TOKEN} characters.`);
+
+  const headers = token ? { authorization: `Bearer ${token}` } : {};
+  const response = await fetch(path, { headers, cache: "no-store", signal });
+  if (response.status === 401) throw new Unauthorized(token ? "The node rejects this token." : "");
+  if (!response.ok) throw new Error(`the node responds with ${response.status}`);
+  return response;
+}
+
+// Requests only the checks that have changed, unless the page may lack others.
+async function fetchState(signal) {
+  if (live) {
+    const state = await (await request(`${STATE}?after=${node.now}`, signal)).json();
+    if (state.registry === node.registry) return { state, isComplete: false };
+  }
+  return { state: await (await request(STATE, signal)).json(), isComplete: true };
+}
+
+// Sends one request at a time, however many events arrive.
+async function refresh() {
+  if (needsToken) return;
+  if (refreshing) {
+    refreshAgain = true;
+    return;
+  }
+
+  clearTimeout(nextRefresh);
+  const attempt = refreshing = new AbortController();
+  const timers = [setTimeout(releaseConnection, SLOW_REQUEST), setTimeout(timeOut, REQUEST_TIMEOUT)];
+  const result = await fetchState(attempt.signal).catch((error) => ({ error }));
+  timers.forEach(clearTimeout);
+  // A newer request has replaced this one.
+  if (refreshing !== attempt) return;
+
+  refreshing = null;
+  failures = result.error ? failures + 1 : 0;
+  nextRefresh = setTimeout(refresh, refreshAgain || failures === 1 ? SHORT_INTERVAL : REFRESH_INTERVAL);
+  refreshAgain = false;
+
+  if (!result.error) acceptState(result);
+  else if (result.error instanceof Unauthorized) askForToken(result.error.message);
+  else if (failures > 1) loseConnection();
+}
+
+function timeOut() {
+  loseConnection();
+  refreshNow();
+}
+
+// Replaces the request in flight, whose response may be from before a failure.
+function refreshNow() {
+  refreshing?.abort();
+  refreshing = null;
+  refresh();
+}
+
+function acceptState({ state, isComplete }) {
+  if (!node && token) sessionStorage.setItem("health-token", token);
+  node = state;
+  live = true;
+  clockOffset = state.now - Date.now();
+  lastStateAt = performance.now();
+  render(isComplete);
+  if (!eventStream && !document.hidden && lastStateAt >= streamPausedUntil) followEvents();
+}
+
+function loseConnection() {
+  live = false;
+  eventStream?.abort();
+  renderLost();
+}
+
+async function followEvents() {
+  const stream = eventStream = new AbortController();
+  try {
+    const reader = (await request(EVENTS, stream.signal)).body.getReader();
+    // Any event means that something may have changed.
+    while (!(await reader.read()).done) refresh();
+  } catch {
+    // The request below finds out whether the node is down.
+  }
+
+  eventStream = null;
+  if (stream.signal.aborted) return;
+  streamPausedUntil = performance.now() + REFRESH_INTERVAL;
+  refreshNow();
+}
+
+function releaseConnection() {
+  if (!eventStream) return;
+  eventStream.abort();
+  streamPausedUntil = performance.now() + STREAM_PAUSE;
+}
+
+// A hidden tab leaves its connection to the others. It still refreshes, to keep its title current.
+function followVisibility() {
+  if (document.hidden) eventStream?.abort();
+  else refreshNow();
+}
+
+// Forgets the token, and all data that was loaded with it.
+function askForToken(reason) {
+  needsToken = true;
+  token = "";
+  sessionStorage.removeItem("health-token");
+  eventStream?.abort();
+  node = null;
+  live = false;
+  renderLogin(reason);
+}
+
+function tryToken(text) {
+  token = text.trim();
+  needsToken = false;
+  failures = 0;
+  renderWithoutData("connecting", "Checking the token.");
+  refresh();
+}

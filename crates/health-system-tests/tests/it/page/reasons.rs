@@ -1,0 +1,77 @@
+//! The first screen says which probe fails, and links to the checks that cause it.
+
+use serde_json::{Value, json};
+
+use super::browser::browse;
+use crate::process::{Directory, Node};
+
+/// The title and the links of each banner that is entirely on the first screen.
+const BANNERS: &str = "[...document.querySelectorAll('.banner')] \
+    .filter((it) => !it.hidden && it.getBoundingClientRect().bottom + scrollY <= innerHeight) \
+    .map((it) => [...it.querySelectorAll('strong, a')].map((it) => it.innerText).join('|')).join(' / ')";
+
+fn banners_are(expected: &str) -> String {
+    format!("{BANNERS} === {expected:?}")
+}
+
+#[test]
+fn a_failing_probe_has_a_banner_that_leads_to_its_checks() {
+    let directory = Directory::new("page-reasons");
+    let checks = [
+        ("cache", ""),
+        ("db", ":critical"),
+        ("key", ":live"),
+        ("warm", ":startup"),
+    ];
+    let checks = checks.map(|(name, options)| directory.check(name, options));
+    let maintenance = directory.path("maintenance");
+    let flags = checks.iter().flat_map(|check| ["--file-check", check]);
+    let flags: Vec<_> = flags
+        .chain(["--maintenance-file", maintenance.to_str().unwrap()])
+        .chain(["--interval", "100ms", "--node-id", "n1"])
+        .collect();
+    directory.write("db");
+    directory.write("key");
+    let node = Node::start(&flags);
+
+    browse(async |browser| {
+        browser.emulate_phone().await;
+        let zone = json!({ "timezoneId": "UTC" });
+        browser.emulate("Emulation.setTimezoneOverride", zone).await;
+        browser.open_page(&node.address).await;
+        browser.until(&banners_are("Not ready|warm")).await;
+        let facts = browser.text("#facts").await;
+        assert!(facts.contains(" UTC ("), "{facts}");
+
+        // `cache` keeps failing, but it fails no probe.
+        directory.write("warm");
+        browser.until("document.title === '! n1: degraded'").await;
+        assert_eq!(browser.eval(BANNERS).await, "");
+
+        directory.remove("key");
+        browser.until(&banners_are("Liveness fails|key")).await;
+        assert_eq!(browser.text("#node-status").await, "✕ liveness fails");
+        let row = browser.text("#check-key .name").await;
+        assert!(row.contains("liveness"), "{row}");
+
+        directory.remove("db");
+        let both = "Liveness fails|key / Not ready|db";
+        browser.until(&banners_are(both)).await;
+        let ready: Value = serde_json::from_str(&node.get("/readyz").1).unwrap();
+        assert_eq!(ready["message"], browser.text("#not-ready p").await);
+        let violations = browser.violations().await;
+        assert!(violations.is_empty(), "{}", violations.join("\n"));
+
+        // The link also finds a check that a filter hides.
+        browser.click("#status-filters [data-state=healthy]").await;
+        browser.click("#not-ready a").await;
+        let is_shown = "(() => { const it = document.activeElement, box = it.getBoundingClientRect(); \
+            return it.parentNode.id === 'check-db' && it.parentNode.open && box.top >= 0 && box.bottom <= innerHeight; })()";
+        browser.until(is_shown).await;
+
+        std::fs::write(&maintenance, "until 2020-06-15T12:00:00Z").unwrap();
+        browser.until(&banners_are("Not ready")).await;
+        let expected = "in maintenance: until 2020-06-15 12:00:00 UTC";
+        assert_eq!(browser.text("#not-ready p").await, expected);
+    });
+}
