@@ -1,8 +1,8 @@
 //! Decides which changes the log and the timeline tell. Events are not filtered.
 //!
 //! A change is told at once, unless only a pending first result caused it. What flaps is
-//! summarized. The log gets a summary when it is due, whereas the summary in the timeline grows with
-//! each change, so that it always has the present state.
+//! summarized. The log gets a summary when it is due, whereas the summary in the timeline grows
+//! with each change, so that it always has the present state.
 
 use std::sync::Arc;
 

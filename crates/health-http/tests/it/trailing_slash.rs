@@ -1,4 +1,5 @@
-//! The page and five probes are also served with a trailing slash. All others stay the application's.
+//! The page and five probes are also served with a trailing slash. All others stay the
+//! application's.
 #![allow(
     clippy::unwrap_used,
     reason = "tests: a helper that panics fails the test that called it"
