@@ -61,6 +61,10 @@ fn result(status: Status) -> Sanitized {
     Sanitized::trusted(status, Cause::Reported, "its message")
 }
 
+fn is_check(subject: &Subject) -> bool {
+    matches!(subject, Subject::Check { .. })
+}
+
 impl Engine {
     fn add_check(&mut self, spec: Spec) -> Key {
         self.register(spec, at(0)).unwrap().0
@@ -207,7 +211,7 @@ fn neither_checks_nor_the_node_push_the_other_out_of_the_timeline() {
     let kinds = |engine: &Engine| {
         let timeline = engine.timeline();
         let entries = timeline.changes.iter();
-        let checks = entries.filter(|entry| entry.subject.is_check()).count();
+        let checks = entries.filter(|entry| is_check(&entry.subject)).count();
         (checks, timeline.changes.len() - checks, timeline.dropped)
     };
 
@@ -222,6 +226,50 @@ fn neither_checks_nor_the_node_push_the_other_out_of_the_timeline() {
         engine.set_maintenance(MaintenanceSource::Call, reason, at(round * 60));
     }
     assert_eq!(kinds(&engine), (100, 100, 302));
+}
+
+#[test]
+fn an_outage_and_its_cause_outlast_bursts_of_other_checks() {
+    let mut engine = started();
+    let db = engine.add_reporter(critical("db"), Healthy);
+    let cache = engine.add_reporter(Spec::new("cache"), Healthy);
+    let mut others = Vec::new();
+    for number in 0..300 {
+        let name = format!("other-{number}");
+        others.push(engine.add_check(spec(&name, |spec| spec.max_age = Some(secs(15)))));
+    }
+    let run_others = |engine: &mut Engine, status, second| {
+        for &key in &others {
+            engine.catch_up(at(second));
+            engine.begin(key, at(second));
+            engine.finish(key, result(status), at(second));
+        }
+    };
+    let changes_of = |engine: &Engine, check: &str| {
+        let changes = engine.timeline().changes;
+        let statuses = changes.iter().filter_map(|entry| match &entry.subject {
+            Subject::Check { name, to, .. } if name == check => Some(to.as_str()),
+            _ => None,
+        });
+        statuses.collect::<Vec<_>>()
+    };
+    run_others(&mut engine, Healthy, 0);
+
+    // `cache` changes no probe, because the node is already unhealthy.
+    engine.report(db, result(Unhealthy), None, at(1));
+    engine.report(cache, result(Unhealthy), None, at(2));
+    engine.report(cache, result(Healthy), None, at(3));
+    engine.report(db, result(Healthy), None, at(4));
+
+    // All other results expire, and are renewed.
+    run_others(&mut engine, Healthy, 20);
+    assert!(engine.timeline().dropped > 400);
+    assert_eq!(changes_of(&engine, "db"), ["healthy", "unhealthy"]);
+    assert_eq!(changes_of(&engine, "cache"), ["healthy", "unhealthy"]);
+
+    run_others(&mut engine, Unhealthy, 30);
+    assert_eq!(changes_of(&engine, "db"), ["healthy", "unhealthy"]);
+    assert_eq!(changes_of(&engine, "other-299")[0], "unhealthy");
 }
 
 #[test]
@@ -246,7 +294,7 @@ fn the_timeline_has_the_present_state_of_what_flaps_and_the_time_of_its_last_cha
     assert_eq!(newest(&engine), [("unhealthy", at(70).wall); 3]);
 
     let changes = engine.timeline().changes;
-    let of_check = changes.iter().filter(|entry| entry.subject.is_check());
+    let of_check = changes.iter().filter(|entry| is_check(&entry.subject));
     let counts: Vec<_> = of_check.map(|entry| entry.count).collect();
     assert_eq!(counts, [5, 1, 1, 1, 1, 1, 1]);
 }

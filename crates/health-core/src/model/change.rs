@@ -50,10 +50,6 @@ pub enum Subject {
 }
 
 impl Subject {
-    pub(crate) fn is_check(&self) -> bool {
-        matches!(self, Self::Check { .. })
-    }
-
     /// Whether both are about the same check or probe.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         match (self, other) {
