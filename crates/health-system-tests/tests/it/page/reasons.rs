@@ -75,3 +75,34 @@ fn a_failing_probe_has_a_banner_that_leads_to_its_checks() {
         assert_eq!(browser.text("#not-ready p").await, expected);
     });
 }
+
+#[test]
+fn on_a_phone_a_failing_check_comes_before_the_sections() {
+    let directory = Directory::new("page-order");
+    let check = directory.check("cache", "");
+    let node = Node::start(&[
+        "--file-check",
+        &check,
+        "--interval=100ms",
+        "--without-own-checks",
+        "--apply-time=0",
+    ]);
+
+    browse(async |browser| {
+        let is_first = |id: &str| format!("document.querySelector('#content > *').id === {id:?}");
+        browser.open_page(&node.address).await;
+        browser
+            .until("document.querySelector('#check-cache[data-state=unhealthy]')")
+            .await;
+        assert_eq!(browser.eval(&is_first("sections")).await, true);
+
+        browser.emulate_phone().await;
+        browser.until(&is_first("checks")).await;
+        let is_in_sight =
+            "document.getElementById('check-cache').getBoundingClientRect().bottom <= innerHeight";
+        browser.until(is_in_sight).await;
+
+        directory.write("cache");
+        browser.until(&is_first("sections")).await;
+    });
+}
