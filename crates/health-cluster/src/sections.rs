@@ -68,7 +68,11 @@ fn member_row(member: Member, leader: Option<&String>) -> Row {
         row = row.highlight();
     }
     if !member.failing.is_empty() {
-        row = row.message(format!("failing: {}", member.failing.join(", ")));
+        let label = match member.status {
+            CheckStatus::Unknown => "last seen failing",
+            _ => "failing",
+        };
+        row = row.message(format!("{label}: {}", member.failing.join(", ")));
     } else if member.status == CheckStatus::Unhealthy && !member.critical.is_empty() {
         // A check that waits for evidence makes its member unhealthy without failing.
         row = row.message(format!("waiting for: {}", member.critical.join(", ")));

@@ -132,3 +132,19 @@ async fn each_member_shows_a_new_leader_in_its_timeline_and_its_table() {
         assert_eq!(names, [&leader]);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_failures_of_an_unknown_member_are_shown_as_past() {
+    let store = MemoryStore::new();
+    let (health, _cluster) = join("a", &store).await;
+    let (other, _other_cluster) = join("b", &store).await;
+    other.register(check_fn("db", |_| async { false })).unwrap();
+    sleep(LEASE * 2).await;
+    assert_eq!(table(&health, "Members")[1].message, "failing: db");
+
+    crash(&other).await;
+    sleep(LEASE * 10).await;
+    let row = &table(&health, "Members")[1];
+    assert_eq!(row.status, Some(CheckStatus::Unknown));
+    assert_eq!(row.message, "last seen failing: db");
+}
