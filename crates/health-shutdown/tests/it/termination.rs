@@ -23,7 +23,8 @@ async fn it_names_the_failing_liveness_check_at_the_beginning_and_at_the_end() {
     shutdown.request("a test");
     until("the first text", || text().contains("a test"));
     assert!(text().contains("check `loop`: deadlock"), "{}", text());
-    let _ = shutdown.run().await;
+    let report = shutdown.run().await;
+    assert_eq!(report.liveness_failures, ["check `loop`: deadlock"]);
     until("the final text", || text().contains("exit code 71"));
     assert!(text().contains("check `loop`: deadlock") && text().len() <= 4096);
 }
