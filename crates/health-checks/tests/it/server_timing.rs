@@ -7,16 +7,19 @@ use health_core::{
     Check, CheckContext, CheckExt, Health, Outcome, Probe, Registration, async_trait,
 };
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-use State::{Dead, Silent, Up};
+use State::{Busy, Dead, Silent, Up};
 
 const TICK: Duration = Duration::from_millis(10);
+const POOL_WAIT: Duration = Duration::from_millis(4_700);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum State {
     /// Responds after this many milliseconds.
     Up(u64),
+    /// Responds after a wait for the pool, which ends early if the server dies.
+    Busy,
     /// Refuses the connection.
     Dead,
     /// Responds once it is in another state.
@@ -29,6 +32,12 @@ impl Client {
     async fn query(&self) -> Result<(), ServerError> {
         let mut states = self.0.clone();
         let state = *states.wait_for(|state| *state != Silent).await.unwrap();
+        if state == Busy {
+            let death = timeout(POOL_WAIT, states.wait_for(|state| *state == Dead));
+            if death.await.is_err() {
+                return Ok(());
+            }
+        }
         let Up(latency) = state else {
             return Err(ServerError::new(ErrorKind::Refused));
         };
@@ -138,6 +147,18 @@ async fn a_short_outage_and_slow_responses_after_it_are_ridden_out() {
             node.assert_stays_ready(fault, ms(4_900)).await;
             node.assert_stays_ready(Up(2_500), ms(10_000)).await;
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_for_a_busy_pool_is_no_part_of_an_outage() {
+    for phase in phases() {
+        let node = Node::start(Busy, phase * 3, |check| check).await;
+
+        node.assert_stays_ready(Dead, ms(4_900)).await;
+        node.assert_stays_ready(Busy, ms(20_000)).await;
+        let time = node.time_until(Dead, |node| !node.is_ready()).await;
+        assert!(time <= ms(7_000), "{phase:?}: {time:?}");
     }
 }
 

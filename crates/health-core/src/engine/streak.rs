@@ -17,7 +17,7 @@ const STEP: Duration = Duration::from_millis(2_500);
 /// The runs that have failed in a row, while the check is not unhealthy yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct FailureStreak {
-    /// When the first of them began.
+    /// When the server began to fail, as far as the first of them shows.
     since: Option<Moment>,
     /// Whether the next run follows one that hung.
     follows_hang: bool,
@@ -67,11 +67,24 @@ impl FailureStreak {
             return None;
         };
 
-        let since = self.since.filter(|_| failures > 1).unwrap_or(began);
+        let since = self.since.filter(|_| failures > 1);
+        let since = since.unwrap_or_else(|| self.start_of_outage(spec, began, now));
         let due = since.after(step.saturating_mul(failures));
         self.since = Some(since);
         self.follows_hang = due <= now && has_hung(spec, began, now);
         Some(due.max(now))
+    }
+
+    /// When the outage began that has failed a first run. An error may have ended the usual wait
+    /// for a busy pool, and then that wait is no part of the outage.
+    fn start_of_outage(self, spec: &Spec, began: Moment, now: Moment) -> Moment {
+        // The check of a server gives up a twentieth of its timeout early.
+        let has_timed_out = now.since(began) >= spec.timeout / 20 * 19;
+        if has_timed_out {
+            began
+        } else {
+            began.after(self.usual_latency).min(now)
+        }
     }
 }
 
