@@ -1,6 +1,7 @@
 //! Redis as a key-value store, for `KeyValueCheck`.
 
 use std::future::ready;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -36,6 +37,8 @@ pub struct RedisKeyValue {
     source: ConnectionSource,
     pool: PoolMonitor,
     logins: RejectedLogins,
+    /// Whether the server has refused the latest command, which a full pool does not explain.
+    is_refused: AtomicBool,
 }
 
 impl RedisKeyValue {
@@ -46,6 +49,7 @@ impl RedisKeyValue {
             pool: PoolMonitor::new(source.pool()),
             source,
             logins: RejectedLogins::default(),
+            is_refused: AtomicBool::new(false),
         }
     }
 
@@ -68,11 +72,20 @@ impl RedisKeyValue {
     }
 
     async fn query<T: FromRedisValue + Send>(&self, command: &Cmd) -> Result<T, BoxError> {
+        // A command that times out is dropped at the await.
+        self.is_refused.store(false, Ordering::Relaxed);
         let response = self.source.query(command).await;
+        let is_refused = response.as_ref().is_err_and(is_refused_command);
+        self.is_refused.store(is_refused, Ordering::Relaxed);
+
         let response = self.logins.judge(&self.source, response).await?;
         self.pool.record_response();
         Ok(response)
     }
+}
+
+fn is_refused_command(error: &ServerError) -> bool {
+    matches!(error.kind(), ErrorKind::Code(_) | ErrorKind::Permission) && !error.is_rejected_login()
 }
 
 #[async_trait]
@@ -94,6 +107,9 @@ impl KeyValue for RedisKeyValue {
     }
 
     async fn is_busy(&self) -> bool {
+        if self.is_refused.load(Ordering::Relaxed) {
+            return false;
+        }
         let timeout = ServerError::new(ErrorKind::TimedOut(self.source.stage()));
         let deadline = server::now() + DIAGNOSIS_TIMEOUT;
         let diagnosis = self.pool.run(deadline, ready(Err::<(), _>(timeout))).await;
