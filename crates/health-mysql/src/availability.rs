@@ -67,9 +67,20 @@ impl Variables {
         self.galera_outage().or_else(|| self.group_outage())
     }
 
+    /// Whether the server serves, and is in no cluster that could take that away.
+    pub(crate) fn serves_alone(&self) -> bool {
+        self.outage().is_none()
+            && !self.has_galera()
+            && self.text("group_replication_group_name").is_empty()
+    }
+
+    fn has_galera(&self) -> bool {
+        !matches!(self.text("wsrep_provider"), "" | "none") && !is_off(self.text("wsrep_on"))
+    }
+
     fn galera_outage(&self) -> Option<&'static str> {
         // MariaDB without Galera also reports `wsrep_ready = OFF`.
-        if matches!(self.text("wsrep_provider"), "" | "none") || is_off(self.text("wsrep_on")) {
+        if !self.has_galera() {
             None
         } else if !matches!(self.text("wsrep_cluster_status"), "" | "Primary") {
             Some("is a Galera node without quorum")
@@ -197,6 +208,18 @@ mod tests {
                 (name.replace('*', "rpl_semi_sync_source_"), value.to_owned())
             });
             Self(pairs.collect())
+        }
+    }
+
+    #[test]
+    fn a_member_of_a_cluster_does_not_serve_alone() {
+        for (text, expected) in [
+            ("wsrep_provider=none wsrep_ready=OFF", true),
+            ("offline_mode=ON", false),
+            ("wsrep_provider=g wsrep_ready=ON", false),
+            ("group_replication_group_name=g", false),
+        ] {
+            assert_eq!(Variables::parse(text).serves_alone(), expected, "{text}");
         }
     }
 

@@ -16,7 +16,7 @@ use mysql_async::prelude::Queryable;
 use crate::lag::{by_gtid, root};
 use crate::topology::on;
 
-struct Database(Pool);
+pub(super) struct Database(Pool);
 
 impl Query for Database {
     type Row = Row;
@@ -33,7 +33,7 @@ impl Query for Database {
     }
 }
 
-fn database(server: &Server) -> Database {
+pub(super) fn database(server: &Server) -> Database {
     let pool = Pool::from_url(format!("mysql://root@127.0.0.1:{}", server.port));
     Database(pool.unwrap())
 }

@@ -23,6 +23,7 @@ mod locks;
 mod pools;
 mod port_checks;
 mod reported_lag;
+mod slow;
 mod tls;
 mod topology;
 mod traffic;
