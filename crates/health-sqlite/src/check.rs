@@ -17,7 +17,8 @@ use sqlx::{ConnectOptions, Connection, Error, query_scalar};
 use crate::NAME;
 use crate::error::{is_busy, is_hot_journal, sqlite_error};
 use crate::path::trim;
-use crate::writer::{Access, file_size, wait_for_access};
+use crate::search::is_disturbed;
+use crate::writer::{Access, file_version, wait_for_access};
 
 /// The longest that a run waits for the lock of another connection.
 const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -92,6 +93,8 @@ enum FileState {
     Empty,
     Locked,
     HotJournal,
+    /// Writes have disturbed every search for damage.
+    Disturbed,
     /// The first problem that `quick_check` has found.
     Damaged(String),
 }
@@ -123,8 +126,10 @@ impl SqliteCheck {
     }
 
     /// Makes each run search for damage with [`PRAGMA quick_check`]. That reads the whole file, so
-    /// use a separate check that runs rarely and has a long timeout. Use WAL too: without it, a search
-    /// that the service's writes keep disturbing is repeated with a lock, which blocks all writes.
+    /// use a separate check that runs rarely and has a long timeout.
+    ///
+    /// Without WAL, a search needs a pause in the service's writes. If there is none, the check is
+    /// degraded, because it does not know whether the file is damaged.
     ///
     /// [`PRAGMA quick_check`]: https://www.sqlite.org/pragma.html#pragma_quick_check
     pub fn enable_quick_check(mut self) -> Self {
@@ -142,6 +147,9 @@ impl SqliteCheck {
             FileState::Locked => self.locked(),
             FileState::HotJournal => Outcome::degraded(
                 "the sqlite database has a hot journal, which the service's next read rolls back",
+            ),
+            FileState::Disturbed => Outcome::degraded(
+                "the sqlite database changed during every search for damage, which WAL avoids",
             ),
             FileState::Damaged(damage) => {
                 let error = ServerError::new(ErrorKind::Specific("found damage in the file"));
@@ -213,7 +221,9 @@ impl DatabaseFile {
     async fn examine(&self, deadline: Instant) -> Result<Examination, ServerError> {
         let waits_until = server::now() + busy_timeout(deadline);
         let mut sizes = HashSet::new();
-        for _ in 0..MAX_UNLOCKED_READS {
+        let mut findings = Vec::new();
+        let first_version = file_version(&self.path).await;
+        loop {
             let access = wait_for_access(&self.path, waits_until).await;
             match access.map_err(|error| ServerError::new(ErrorKind::Other).quoting(error))? {
                 Access::WithoutLock => {}
@@ -232,9 +242,21 @@ impl DatabaseFile {
                 Ok((state @ (FileState::Readable | FileState::Empty), latency_ms)) => {
                     return Ok((state, Some(latency_ms)));
                 }
-                _ if self.quick_check && server::now() >= waits_until => break,
-                _ => sizes.extend(file_size(&self.path).await),
+                Ok((FileState::Damaged(damage), _)) => findings.push(damage),
+                Ok(_) => break,
+                Err(error) => findings.push(error.to_string()),
             }
+
+            let version = file_version(&self.path).await;
+            sizes.extend(version.map(|version| version.size));
+            let is_late = self.quick_check && server::now() >= waits_until;
+            if findings.len() < MAX_UNLOCKED_READS && !is_late {
+                continue;
+            }
+            if self.quick_check && is_disturbed(&findings, first_version, version) {
+                return Ok((FileState::Disturbed, None));
+            }
+            break;
         }
 
         let locking = SqliteConnectOptions::new().busy_timeout(busy_timeout(deadline));

@@ -26,6 +26,7 @@ mod error;
 mod file_system;
 mod locks;
 mod path;
+mod search;
 #[cfg(feature = "cluster")]
 mod store;
 mod writer;

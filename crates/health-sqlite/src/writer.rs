@@ -10,7 +10,7 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use health_checks::server;
 use health_core::integration::spawn_thread;
@@ -62,10 +62,23 @@ pub(crate) async fn wait_for_access(path: &Path, deadline: Instant) -> io::Resul
     }
 }
 
-/// Returns the size of the file at `path`, if it can be found out.
-pub(crate) async fn file_size(path: &Path) -> Option<u64> {
-    let size = observe(path, |path| Some(path.metadata().ok()?.len()));
-    size.await.ok()?
+/// What a write changes about a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FileVersion {
+    pub(crate) size: u64,
+    pub(crate) modified: Option<SystemTime>,
+}
+
+/// Returns the version of the file at `path`, if it can be found out.
+pub(crate) async fn file_version(path: &Path) -> Option<FileVersion> {
+    let version = observe(path, |path| {
+        let metadata = path.metadata().ok()?;
+        Some(FileVersion {
+            size: metadata.len(),
+            modified: metadata.modified().ok(),
+        })
+    });
+    version.await.ok()?
 }
 
 /// Calls `inspect` with the real path of the file, or returns `None` if the file is missing. Uses a

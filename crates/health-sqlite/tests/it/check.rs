@@ -158,6 +158,45 @@ async fn runs_fail_no_write_of_a_service_without_a_busy_timeout() {
 }
 
 #[tokio::test]
+async fn a_search_fails_no_write_and_finds_damage_between_writes() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("shop.db");
+    let mut service = database(&path).await;
+    let rows = "PRAGMA busy_timeout = 0; PRAGMA synchronous = OFF; CREATE TABLE log (text); \
+        INSERT INTO log SELECT zeroblob(500) FROM orders";
+    execute(&mut service, rows).await;
+    let check = SqliteCheck::new(&path).enable_quick_check();
+
+    let writes = async {
+        loop {
+            execute(&mut service, "INSERT INTO log VALUES (zeroblob(5000))").await;
+        }
+    };
+    let runs = async {
+        for _ in 0..3 {
+            let (status, message) = run(&check, WAIT_LIMIT).await;
+            let is_disturbed = status == Status::Degraded && message.contains("changed during");
+            assert!(status == Status::Healthy || is_disturbed, "{message}");
+        }
+    };
+    tokio::select! {
+        () = writes => {}
+        () = runs => {}
+    }
+
+    // This waits for the write that is in flight.
+    execute(&mut service, "SELECT 1").await;
+    assert_eq!(run(&check, WAIT_LIMIT).await.0, Status::Healthy);
+
+    let mut file = std::fs::File::options().write(true).open(&path).unwrap();
+    file.seek(SeekFrom::Start(3 * 4096)).unwrap();
+    file.write_all(&[0xff; 4096]).unwrap();
+    let (status, message) = run(&check, WAIT_LIMIT).await;
+    assert_eq!(status, Status::Unhealthy, "{message}");
+    assert!(message.contains("found damage"), "{message}");
+}
+
+#[tokio::test]
 async fn an_import_is_a_lock_and_its_crash_only_degrades() {
     const TIMEOUT: Duration = Duration::from_secs(2);
     let directory = TempDir::new().unwrap();
