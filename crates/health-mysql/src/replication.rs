@@ -39,6 +39,8 @@ pub(crate) struct Channel {
     /// The configured delay, in seconds.
     pub(crate) delay: u64,
     pub(crate) waits_for_lock: bool,
+    /// MariaDB: the SQL thread has read all that was received, and so reports no lag.
+    pub(crate) waits_for_events: bool,
     /// The lag as the server computes it; `None` while replication is broken.
     pub(crate) seconds_behind: Option<u64>,
 }
@@ -95,6 +97,9 @@ impl Channel {
             error: error_number(row, "Last_SQL_Errno")
                 .or_else(|| error_number(row, "Last_IO_Errno")),
             delay: row.named("SQL_Delay").unwrap_or(0),
+            waits_for_events: state
+                .as_ref()
+                .is_some_and(|state| state.starts_with("Slave has read all relay log")),
             waits_for_lock: state
                 .is_some_and(|state| state.starts_with("Waiting") && state.ends_with(" lock")),
             seconds_behind: renamed_column(row, "Seconds_Behind_Source", "Seconds_Behind_Master"),
@@ -176,6 +181,10 @@ mod tests {
             ("Master_Server_Id", "7"),
             ("Gtid_IO_Pos", "0-7-5"),
             ("Using_Gtid", "Slave_Pos"),
+            (
+                "Slave_SQL_Running_State",
+                "Slave has read all relay log; waiting for more updates",
+            ),
         ];
         let expected = Channel {
             name: "a".to_owned(),
@@ -183,6 +192,7 @@ mod tests {
             applies: false,
             primary_id: 7,
             received_gtids: Some("0-7-5".to_owned()),
+            waits_for_events: true,
             ..Channel::default()
         };
         assert_eq!(read(&columns), Some(expected));

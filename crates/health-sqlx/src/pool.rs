@@ -45,6 +45,11 @@ where
         }
     }
 
+    /// Returns the wrapped pool.
+    pub fn get_ref(&self) -> &Pool<DB> {
+        &self.pool
+    }
+
     /// Sets the query of [`ping_database`](server::Pool::ping_database).
     pub fn set_database_ping(&mut self, sql: &'static str) {
         self.database_ping = sql;

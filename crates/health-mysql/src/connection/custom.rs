@@ -18,7 +18,7 @@ impl ConnectionSource {
     ///
     /// The client keeps control of its connections: the source changes no settings on them, and
     /// never closes them. If `autocommit` is off, a heartbeat needs a client that accepts several
-    /// statements in one query.
+    /// statements in one query, and its poll fails on a connection with an open transaction.
     ///
     /// # Examples
     ///

@@ -35,6 +35,14 @@ impl Executor for Arc<SharedPool<MySql>> {
     fn pool(&self) -> Option<Arc<dyn Pool>> {
         Some(self.clone())
     }
+
+    #[cfg(feature = "lag")]
+    fn separate(&self) -> Option<ConnectionSource> {
+        let pool = self.get_ref();
+        let options = pool.options().clone().min_connections(0).max_connections(1);
+        let separate = options.connect_lazy_with((*pool.connect_options()).clone());
+        Some(separate.into())
+    }
 }
 
 fn classify(error: &dyn DatabaseError) -> ErrorKind {

@@ -40,8 +40,9 @@ use crate::connection::ConnectionSource;
 ///
 /// On both servers the user needs `SELECT` on the table, and `REPLICATION CLIENT` (on MariaDB
 /// `SLAVE MONITOR`). A server waits at most 1 s for a lock on the table; no setting outlasts the
-/// query. Each statement on the table is a separate transaction, even if `autocommit` is off. A
-/// transaction that the service has left open on a connection of its pool is rolled back first.
+/// query. Each statement on the table is a separate transaction, even if `autocommit` is off. If the
+/// service has left a transaction open on a connection of its pool, the statement goes through a
+/// separate connection.
 ///
 /// # Examples
 ///

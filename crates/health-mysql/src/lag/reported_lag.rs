@@ -2,12 +2,23 @@
 //!
 //! The server counts from the start of the statement that the replica is applying, so the value
 //! includes the time that this statement waited on the primary. A real lag grows no faster than the
-//! clock. But the value is also zero while the replica waits for a slow link, so a jump can be
-//! real. It counts once a second transaction confirms it.
+//! clock. But MariaDB also reports zero while it waits for a slow link, so a jump can be real. It
+//! counts as far as the link has been slow, or once a second transaction confirms it.
 
 use std::time::{Duration, Instant};
 
 use crate::replication::{Channel, LogPosition};
+
+/// Even behind a slow link, a poll can fall between two transactions.
+const POLLS_TO_END_CONGESTION: u32 = 4;
+
+/// A period in which the replica keeps waiting for the rest of a transaction.
+#[derive(Clone, Copy, Debug)]
+struct Congestion {
+    since: Instant,
+    /// The consecutive polls that have found neither such a wait nor a lag.
+    clear_polls: u32,
+}
 
 /// A lag, and the position that the replica had executed at that time.
 #[derive(Clone, Debug)]
@@ -40,6 +51,7 @@ pub(super) struct ReportedLag {
     limit: Option<Observation>,
     /// The last report that was not zero.
     last_late: Option<Observation>,
+    congestion: Option<Congestion>,
 }
 
 impl ReportedLag {
@@ -57,7 +69,8 @@ impl ReportedLag {
         let confirmed = self.last_late.as_ref();
         let confirmed = confirmed.filter(|earlier| earlier.is_confirmed_by(&report));
         let confirmed = confirmed.map_or(Duration::ZERO, |earlier| earlier.grown(now));
-        let lag = report.lag.min(by_clock.max(confirmed));
+        let congested = self.observe_link(channel, now);
+        let lag = report.lag.min(by_clock.max(confirmed).max(congested));
 
         // A transaction that is still arriving ages, whatever the server reports meanwhile.
         let is_unfinished = channel.received != channel.executed
@@ -74,6 +87,25 @@ impl ReportedLag {
             self.last_late = Some(report);
         }
         Some(lag)
+    }
+
+    /// Returns for how long the link has been slower than the replica.
+    fn observe_link(&mut self, channel: &Channel, now: Instant) -> Duration {
+        let reports_zero = channel.seconds_behind == Some(0);
+        if reports_zero && channel.waits_for_events && channel.received != channel.executed {
+            self.congestion = Some(Congestion {
+                since: self.congestion.map_or(now, |congestion| congestion.since),
+                clear_polls: 0,
+            });
+        } else if reports_zero && let Some(congestion) = &mut self.congestion {
+            congestion.clear_polls += 1;
+        }
+
+        self.congestion
+            .take_if(|congestion| congestion.clear_polls >= POLLS_TO_END_CONGESTION);
+        self.congestion.map_or(Duration::ZERO, |congestion| {
+            now.saturating_duration_since(congestion.since)
+        })
     }
 }
 
@@ -96,6 +128,7 @@ mod tests {
                 received: position(received),
                 executed: position(executed),
                 seconds_behind: Some(report),
+                waits_for_events: report == 0,
                 ..Channel::default()
             };
             let lag = reported.observe(&channel, origin + Duration::from_secs(second));
@@ -132,6 +165,23 @@ mod tests {
             (31, 31, 1, 31, 31),
             (32, 32, 1, 0, 0),
             (33, 33, 1, 33, 33),
+        ]);
+    }
+
+    #[test]
+    fn a_single_report_counts_while_the_link_is_slow() {
+        assert_lags(&[
+            (0, 2, 1, 0, 0),
+            (20, 4, 3, 0, 0),
+            (21, 5, 5, 0, 0),
+            (42, 7, 6, 0, 0),
+            (43, 9, 8, 41, 41),
+            // The link has caught up.
+            (80, 20, 20, 0, 0),
+            (81, 21, 21, 0, 0),
+            (82, 22, 22, 0, 0),
+            (83, 23, 23, 0, 0),
+            (84, 25, 24, 45, 1),
         ]);
     }
 

@@ -135,7 +135,7 @@ impl Pools {
 #[tokio::test]
 async fn a_heartbeat_commits_without_autocommit_and_leaves_the_session_as_it_was() {
     let (primary, replica) = pair().await;
-    on(&primary, "CREATE TABLE service.abandoned (id int)").await;
+    on(&primary, "CREATE TABLE service.pending (id int)").await;
     for server in [&primary, &replica] {
         on(
             server,
@@ -159,12 +159,28 @@ async fn a_heartbeat_commits_without_autocommit_and_leaves_the_session_as_it_was
         of_primary.assert_idle_without_autocommit().await;
     }
 
-    // What the service has not committed is not committed with a heartbeat.
-    for (replica, primary) in of_replica.sources().into_iter().zip(of_primary.sources()) {
-        of_primary.run("INSERT INTO abandoned VALUES (1)").await;
-        assert_beats(&writer(replica, primary)).await;
-    }
+    // A transaction that the service has left open is neither committed nor rolled back.
     let mut operator = admin(primary.port).await;
-    let rows = operator.query_first("SELECT COUNT(*) FROM service.abandoned");
-    assert_eq!(rows.await.unwrap(), Some(0));
+    let mut committed = async || {
+        let rows = operator.query_first("SELECT COUNT(*) FROM service.pending");
+        let rows: Option<u32> = rows.await.unwrap();
+        operator.query_drop("COMMIT").await.unwrap();
+        rows.unwrap()
+    };
+    for (before, autocommit) in [(0, "SET autocommit = 0"), (2, "SET autocommit = 1; BEGIN")] {
+        of_primary.run(autocommit).await;
+        of_primary.run("INSERT INTO pending VALUES (1)").await;
+        let [sqlx, mysql_async, custom] = of_primary.sources();
+        for pool in [sqlx, mysql_async] {
+            assert_beats(&writer(root(&replica), pool)).await;
+        }
+        if before == 0 {
+            let refused = writer(root(&replica), custom);
+            refused.unknown("a transaction is in progress").await;
+        }
+
+        assert_eq!(committed().await, before);
+        of_primary.run("COMMIT AND NO CHAIN").await;
+        assert_eq!(committed().await, before + 2);
+    }
 }
