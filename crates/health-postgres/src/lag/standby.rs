@@ -167,9 +167,7 @@ impl PostgresStandby {
         let by_primary = self.query_replay_lag(sample.applied).await;
         let max_lag = state.max_lag();
         let min_lag = by_standby.max(by_primary.unwrap_or_default()).min(max_lag);
-        sample
-            .reported_lag(sample.reported_lag.max(Some(min_lag)))
-            .suspected_lag(max_lag)
+        sample.age_between(min_lag, max_lag)
     }
 
     /// The lag that the primary reports for the standbys at this position. It dates the backlog of

@@ -237,7 +237,9 @@ async fn paused_replay_is_named_and_an_old_lag_is_critical_at_the_first_poll() {
     })
     .await;
     let sample = alone.poll().await.unwrap().followers()[0].sample.clone();
-    assert!(sample.unwrap().reported_lag <= Some(before.elapsed()));
+    let sample = sample.unwrap();
+    assert!(sample.reported_lag <= Some(before.elapsed()));
+    assert!(sample.min_age <= before.elapsed());
     for node in [
         Node::start(primary_source(&primary)),
         Node::start(pair(&standby, &primary)),
