@@ -16,14 +16,18 @@ const PUBLICATIONS_SQL: &str = "SELECT 'publication', p.pubname::text, '', \
     FROM pg_catalog.pg_publication p";
 
 /// Selects the kind of a membership, the publication or the parent, and the member.
-const MEMBERS_SQL: &str = "SELECT 'table', p.pubname::text, r.prrelid \
+const MEMBERS_SQL: &str = concat!(
+    "SELECT 'table', p.pubname::text, r.prrelid \
     FROM pg_catalog.pg_publication p JOIN pg_catalog.pg_publication_rel r ON r.prpubid = p.oid \
     UNION ALL SELECT 'table', p.pubname::text, c.oid \
     FROM pg_catalog.pg_publication p, pg_catalog.pg_class c \
     WHERE p.puballtables AND c.relkind IN ('r', 'p') \
-    UNION ALL SELECT 'partition', pg_catalog.format('%I.%I', n.nspname, c.relname), i.inhrelid \
+    UNION ALL SELECT 'partition', ",
+    table_name_sql!(),
+    ", i.inhrelid \
     FROM pg_catalog.pg_inherits i JOIN pg_catalog.pg_class c ON c.oid = i.inhparent \
-    JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind = 'p'";
+    JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind = 'p'"
+);
 
 /// Continues [`MEMBERS_SQL`] with the publications of whole schemas.
 const SCHEMAS_SQL: &str = "UNION ALL SELECT 'table', p.pubname::text, c.oid \
@@ -58,9 +62,10 @@ impl Publications {
         } else {
             ""
         };
+        let table_name = table_name_sql!();
         let sql = format!(
             "{PUBLICATIONS_SQL} UNION ALL \
-             SELECT m.kind, m.owner, pg_catalog.format('%I.%I', n.nspname, c.relname), \
+             SELECT m.kind, m.owner, {table_name}, \
              c.relkind = 'p' FROM ({MEMBERS_SQL} {schemas}) AS m (kind, owner, member) \
              JOIN pg_catalog.pg_class c ON c.oid = m.member \
              JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \

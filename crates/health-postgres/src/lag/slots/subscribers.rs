@@ -6,6 +6,9 @@
 //! Each subscriber is queried in a separate task, which may outlive its poll. A poll waits only
 //! briefly, and only for a subscriber that was prompt the last time. It otherwise uses the last
 //! proof, which holds for the position and the time at which it began.
+//!
+//! Shards often have slots and publications of the same names. So no proof counts until the
+//! subscriber has once been seen between the position of its slot and the end of the primary's log.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -21,25 +24,36 @@ use tokio::time::{timeout, timeout_at};
 use super::publications::Publications;
 use super::slot::{Kind, Primary, Slot};
 use crate::connection::{ConnectionSource, Target, TextRow};
-use crate::lag::{query, text, unexpected_answer};
+use crate::lag::{leader, position, query, text, unexpected_answer};
 
 /// Selects the slot of each subscription that is running in this database, with each of its
 /// publications and each table that it has copied. A standby or a clone of the subscriber has the
-/// same catalogs, but no worker.
-const SQL: &str = "SELECT s.subslotname, x.kind, x.name FROM pg_catalog.pg_subscription s \
+/// same catalogs, but no worker. The last column is how far the subscription has received the log.
+const SQL: &str = concat!(
+    "SELECT s.subslotname, x.kind, x.name, w.received_lsn \
+    FROM pg_catalog.pg_subscription s \
     JOIN pg_catalog.pg_stat_subscription w ON w.subname = s.subname AND w.relid IS NULL \
     JOIN pg_catalog.pg_stat_activity a ON a.pid = w.pid AND a.datid = s.subdbid \
     AND a.datname = pg_catalog.current_database(), \
     LATERAL (SELECT 'publication', pg_catalog.unnest(s.subpublications) \
-    UNION ALL SELECT 'table', pg_catalog.format('%I.%I', n.nspname, c.relname) \
+    UNION ALL SELECT 'table', ",
+    table_name_sql!(),
+    " \
     FROM pg_catalog.pg_subscription_rel r JOIN pg_catalog.pg_class c ON c.oid = r.srrelid \
     JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
-    WHERE r.srsubid = w.subid AND r.srsubstate = 'r') AS x (kind, name)";
+    WHERE r.srsubid = w.subid AND r.srsubstate = 'r') AS x (kind, name)"
+);
 
 /// How long a poll waits for the subscribers.
 const PATIENCE: Duration = Duration::from_millis(500);
 /// After this time a subscriber is silent.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause after a query that proved nothing. The poll has succeeded, so the poller does not back
+/// off, and each poll for a waiting call could otherwise be a rejected login.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+const OTHER_LOG: &str =
+    "the subscriber's position does not match the slot, so it may follow another primary";
 
 /// Whether a subscriber has its rows.
 #[derive(Clone, Debug)]
@@ -88,7 +102,10 @@ impl Subscribers {
             source: Arc::new(source),
             running: JoinSet::new(),
             last: Proof::Missing("the subscriber has not responded yet".to_owned()),
+            received: None,
             is_prompt: true,
+            is_identified: false,
+            retry_at: None,
         };
         self.0.get_mut().insert(slot, subscriber);
     }
@@ -135,26 +152,48 @@ impl Subscribers {
                 proofs.insert(slot, subscriber.wait(deadline).await);
             }
         }
+
+        for (slot, proof) in &mut proofs {
+            if !matches!(proof, Proof::Missing(_))
+                && let Some(subscriber) = subscribers.get_mut(*slot)
+                && let Err(error) = subscriber.identify(source).await
+            {
+                *proof = Proof::Missing(error.to_string());
+            }
+        }
         proofs
     }
+}
+
+/// The result of one query of a subscriber.
+#[derive(Debug)]
+struct Outcome {
+    proof: Proof,
+    received: Option<u64>,
+    latency: Duration,
 }
 
 #[derive(Debug)]
 struct Subscriber {
     source: Arc<ConnectionSource>,
-    /// At most one query, which returns its proof and how long it took.
-    running: JoinSet<(Proof, Duration)>,
+    /// At most one query.
+    running: JoinSet<Outcome>,
     last: Proof,
+    /// How far the subscriber had received the log at the last proof.
+    received: Option<u64>,
     is_prompt: bool,
+    /// Whether it is known to follow this primary.
+    is_identified: bool,
+    retry_at: Option<Instant>,
 }
 
 impl Subscriber {
-    /// Starts a query and returns true, unless an earlier one is still running.
+    /// Starts a query and returns true, unless an earlier one is still running or has just failed.
     fn start(&mut self, slot: &Slot<'_>, publications: &Arc<Publications>, at: Instant) -> bool {
         if let Some(Ok(result)) = self.running.try_join_next() {
             self.record(result);
         }
-        if !self.running.is_empty() {
+        if !self.running.is_empty() || self.retry_at > Some(at) {
             return false;
         }
 
@@ -165,11 +204,16 @@ impl Subscriber {
         self.running.spawn(async move {
             let started = server::now();
             let rows = query_subscriber(&source).await;
-            let proof = match rows.and_then(|rows| check_tables(&rows, &slot, &publications)) {
-                Ok(()) => Proof::Earlier { position, at },
-                Err(reason) => Proof::Missing(reason.to_string()),
+            let checked = rows.and_then(|rows| check_tables(&rows, &slot, &publications));
+            let (proof, received) = match checked {
+                Ok(received) => (Proof::Earlier { position, at }, received),
+                Err(reason) => (Proof::Missing(reason.to_string()), None),
             };
-            (proof, server::now().saturating_duration_since(started))
+            Outcome {
+                proof,
+                received,
+                latency: server::now().saturating_duration_since(started),
+            }
         });
         true
     }
@@ -185,9 +229,30 @@ impl Subscriber {
         self.last.clone()
     }
 
-    fn record(&mut self, (proof, latency): (Proof, Duration)) {
-        self.last = proof;
-        self.is_prompt = latency < PATIENCE;
+    fn record(&mut self, outcome: Outcome) {
+        let has_failed = matches!(outcome.proof, Proof::Missing(_));
+        self.retry_at = has_failed.then(|| server::now() + RETRY_DELAY);
+        self.last = outcome.proof;
+        self.received = outcome.received;
+        self.is_prompt = outcome.latency < PATIENCE;
+    }
+
+    /// Fails unless the last proof, or an earlier one, is from a subscriber of `primary`.
+    async fn identify(&mut self, primary: &ConnectionSource) -> Result<(), SourceError> {
+        if !self.is_identified
+            && let (&Proof::Earlier { position, .. }, Some(received)) = (&self.last, self.received)
+        {
+            // The subscriber may have overtaken the end that the poll has read.
+            let rows = query(primary, leader_sql!(), Target::Primary).await?;
+            let (end, _) = leader(rows.first().ok_or_else(unexpected_answer)?)?;
+            self.is_identified = (position..=end).contains(&received);
+        }
+
+        if self.is_identified {
+            Ok(())
+        } else {
+            Err(SourceError::new(OTHER_LOG))
+        }
     }
 }
 
@@ -204,11 +269,13 @@ async fn query_subscriber(source: &ConnectionSource) -> Result<Vec<TextRow>, Sou
 }
 
 /// Fails unless the result of [`SQL`] shows that the subscription of `slot` has all its tables.
+/// Returns how far it has received the log.
 fn check_tables(
     rows: &[TextRow],
     slot: &str,
     publications: &Publications,
-) -> Result<(), SourceError> {
+) -> Result<Option<u64>, SourceError> {
+    let mut received = None;
     let mut subscribed = Vec::new();
     let mut copied = HashSet::new();
     for row in rows {
@@ -218,6 +285,7 @@ fn check_tables(
         let name = text(row, 2)?.ok_or_else(unexpected_answer)?;
         if text(row, 1)? == Some("publication") {
             subscribed.push(name);
+            received = received.max(position(row, 3)?);
         } else {
             copied.insert(name);
         }
@@ -231,7 +299,7 @@ fn check_tables(
     let published = publications.tables(&subscribed)?;
     let mut missing = published.iter().filter(|table| !copied.contains(*table));
     let Some(first) = missing.next() else {
-        return Ok(());
+        return Ok(received);
     };
     Err(SourceError::new(match missing.count() {
         0 => format!("the subscriber has not copied {first}"),

@@ -9,9 +9,10 @@ use health_postgres::ConnectionSource;
 use health_postgres::lag::{PostgresSlots, write_position};
 use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::lag::{Polled, Routed};
-use health_testkit::postgres::{address, admin, admin_address};
+use health_testkit::postgres::{address, admin, admin_address, end};
+use tokio::time::Instant;
 
-use super::{Pair, Watched, out_of_reach};
+use super::{Pair, Watched, out_of_reach, start_with_logical_log};
 use crate::{run, set};
 
 /// Waits until the status of `slot` says `words`, and asserts that no read would go to it.
@@ -54,6 +55,9 @@ async fn a_subscriber_is_read_from_only_with_every_published_table() {
     } = &pair;
     let workers = "max_sync_workers_per_subscription";
     set(on_subscriber, workers, "0").await;
+    // The servers then quote differently, as two versions do with a new keyword.
+    let quote_all = "ALTER ROLE app SET quote_all_identifiers = on";
+    run(on_subscriber, quote_all).await;
     pair.publish("orders").await;
     let tables = "CREATE SCHEMA \"Eu\"; CREATE UNLOGGED TABLE \"Eu\".cache (); \
                   CREATE TABLE events (id int) PARTITION BY RANGE (id); \
@@ -111,6 +115,45 @@ async fn a_subscriber_is_read_from_only_with_every_published_table() {
     run(on_publisher, "INSERT INTO orders VALUES (101)").await;
     routed.assert_lacks_write().await;
     assert_eq!(watched.alerts("shop"), [""; 0]);
+    pair.end();
+}
+
+#[tokio::test]
+async fn a_wrong_address_proves_nothing_and_causes_few_logins() {
+    let pair = Pair::start().await;
+    pair.publish("orders").await;
+    pair.subscribe("shop", "orders").await;
+    let own = Polled::new("shop", pair.with_subscriber("shop"));
+    own.sample("a proof", |sample| !sample.copying).await;
+
+    // Another shard has the same names. Its log is first shorter, and then longer.
+    let shard = start_with_logical_log().await;
+    let on_shard = admin(shard.port).await;
+    run(&on_shard, "CREATE PUBLICATION orders").await;
+    let create = "SELECT pg_create_logical_replication_slot('shop', 'pgoutput')";
+    run(&on_shard, create).await;
+    let slots = PostgresSlots::connect(&admin_address(shard.port), 1).unwrap();
+    let subscriber = admin(pair.subscriber.port).await;
+    let foreign = Polled::new("shop", slots.subscriber("shop", subscriber));
+    assert!(foreign.remarked("another primary").await.copying);
+    run(&on_shard, "SELECT pg_switch_wal(); CREATE TABLE later ()").await;
+    let advance = "SELECT pg_replication_slot_advance('shop', pg_current_wal_flush_lsn())";
+    run(&on_shard, advance).await;
+    assert!(foreign.remarked("another primary").await.copying);
+
+    let stranger = ConnectionSource::connect(&address("stranger", pair.subscriber.port)).unwrap();
+    let rejected = Polled::new("shop", pair.slots(1).subscriber("shop", stranger));
+    let begin = Instant::now();
+    rejected.remarked("cannot query the subscriber").await;
+    for _ in 0..30 {
+        assert!(rejected.reading().await.unwrap().sample.unwrap().copying);
+    }
+    let log = pair.subscriber.log();
+    let is_rejection = |line: &&str| line.contains("FATAL") && line.contains("stranger");
+    let logins = u128::try_from(log.lines().filter(is_rejection).count()).unwrap();
+    let allowed = 1 + begin.elapsed().as_millis() / 500;
+    assert!((1..=allowed).contains(&logins), "{log}");
+    end(shard);
     pair.end();
 }
 
