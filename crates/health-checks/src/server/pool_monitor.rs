@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 use health_core::integration::{catch_panic, lock};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout, timeout_at};
 
 use super::error::{ErrorKind, ServerError, Stage};
 use super::pool::{Failure, Pool, RejectedLogin, diagnose};
@@ -41,8 +41,9 @@ const PING_INTERVAL: Duration = Duration::from_secs(1);
 const PINGS_PER_TIMEOUT: u32 = 60;
 /// How many pings may wait at once.
 const MAX_PINGS: usize = 64;
-/// How often a ping looks for an idle connection, if the pool would otherwise log in for it.
-const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// How often a ping looks for an idle connection, if the pool would otherwise log in for it. A
+/// worker may release its connection only for an instant.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// A rejected login counts as an outage once this many runs have begun without a response.
 const MAX_SILENT_RUNS: u32 = 2;
 
@@ -146,6 +147,15 @@ impl State {
         }
     }
 
+    /// Whether a run should give the pings the rest of its time before it fails. A pool with room
+    /// reports a rejected login at once, although its open connections may only be busy.
+    fn awaits_ping(&self, failure: &Failure) -> bool {
+        let Failure::Rejected(error, RejectedLogin::OfPool) = failure else {
+            return false;
+        };
+        self.silent_runs >= MAX_SILENT_RUNS && !matches!(error.kind(), ErrorKind::Code(_))
+    }
+
     /// Records that a run with this `query_timeout` has failed, and returns its error.
     fn record_failure(
         &mut self,
@@ -244,6 +254,13 @@ impl PoolMonitor {
             }
             Err(failure) => failure,
         };
+
+        if self.state.borrow().awaits_ping(&failure) {
+            let mut states = self.state.subscribe();
+            let response = states.wait_for(|state| state.silent_runs == 0);
+            // Without a response, the failure is judged as it is.
+            let _ = timeout_at(deadline.into(), response).await;
+        }
 
         let query_timeout = deadline.saturating_duration_since(start);
         let mut error = ServerError::new(ErrorKind::Other);
@@ -454,6 +471,30 @@ mod tests {
                 assert_eq!(fail(&monitor, REJECTED).await, REJECTED);
                 assert_eq!(pool.pings.swap(0, Relaxed), pings);
             }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rejected_run_waits_for_a_connection_that_is_free_for_an_instant() {
+        const REJECTED: ErrorKind = ErrorKind::Credentials;
+        for (free_after, expected) in [(4, ErrorKind::PoolBusy), (6, REJECTED)] {
+            let (monitor, pool) = monitor(Duration::MAX);
+            let reject = async || {
+                let query = async { Err::<(), _>(ServerError::new(REJECTED)) };
+                let result = monitor.run(clock::instant() + RUN, query).await;
+                result.unwrap_err().kind().clone()
+            };
+            succeed(&monitor).await;
+            assert_eq!(reject().await, ErrorKind::PoolBusy);
+
+            let release = async {
+                sleep(Duration::from_secs(free_after) + Duration::from_millis(3)).await;
+                *lock(&pool.delay) = Duration::ZERO;
+                sleep(Duration::from_millis(2)).await;
+                *lock(&pool.delay) = Duration::MAX;
+            };
+            let (found, ()) = tokio::join!(reject(), release);
+            assert_eq!(found, expected, "free after {free_after} s");
         }
     }
 

@@ -8,6 +8,7 @@ use crate::model::status::{Impact, Kind, Probe, Probes, Status};
 /// The options of a check or reporter. Set them with [`CheckExt`](crate::CheckExt) or
 /// [`ReporterSpec`](crate::ReporterSpec), which document the defaults.
 #[derive(Clone, Debug, PartialEq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct Spec {
     pub(crate) name: String,
     pub(crate) description: String,
