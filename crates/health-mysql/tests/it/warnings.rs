@@ -22,7 +22,7 @@ use health_testkit::warnings::{
     rejected_logins_only_degrade, take_all, works_while_logins_are_rejected,
 };
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Opts};
+use mysql_async::{Conn, Opts, Row};
 
 use crate::check::{connect, pool, sqlx};
 use crate::lag::run;
@@ -139,6 +139,38 @@ async fn a_pool_that_can_grow_survives_a_revoked_grant_but_not_a_dropped_databas
         check.stop().await;
     }
 
+    mysql::end(server);
+}
+
+#[tokio::test]
+async fn the_search_for_the_database_leaves_no_snapshot_to_the_service() {
+    let server = mysql::start().await;
+    let port = server.port;
+    execute(port, "CREATE TABLE service.orders (id INT)").await;
+    let pool = sqlx(&address("app", port), 2);
+    let mut connection = pool.acquire().await.unwrap();
+    let disable = sqlx::raw_sql("SET autocommit = 0");
+    disable.execute(&mut *connection).await.unwrap();
+    execute(port, "REVOKE ALL ON service.* FROM app").await;
+
+    let check = MysqlCheck::new(pool.clone()).interval(Duration::from_hours(1));
+    let check = Monitored::start(check);
+    let is_rejected = |state: &CheckState| state.message().contains("Access denied");
+    check.run_until("a rejected login", is_rejected).await;
+    drop(connection);
+
+    let mut admin = mysql::admin(port).await;
+    let searches = "SHOW GLOBAL STATUS WHERE Variable_name = 'Com_show_tables' AND Value > 0";
+    let begin = Instant::now();
+    while admin.query::<Row, _>(searches).await.unwrap().is_empty() || pool.num_idle() == 0 {
+        assert!(begin.elapsed() < WAIT_LIMIT, "no ping was sent");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    check.stop().await;
+
+    run(&mut admin, "INSERT INTO service.orders VALUES (1)").await;
+    let orders = sqlx::raw_sql("SELECT * FROM orders").fetch_all(&pool).await;
+    assert_eq!(orders.unwrap().len(), 1);
     mysql::end(server);
 }
 
