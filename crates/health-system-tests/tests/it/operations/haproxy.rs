@@ -138,12 +138,13 @@ fn without_a_ready_node_only_unhealthy_ones_get_requests() {
     }
     assert_eq!(get(&url).0, 200);
 
+    // HAProxy records no code for a response with the wrong body.
     directory.write("maintenance-a");
-    haproxy.wait_in("last-resort", "node-1", "DOWN", "503");
+    haproxy.wait_in("last-resort", "node-1", "DOWN", "");
     assert_eq!(get(&url).0, 200);
 
     b.signal("TERM");
-    haproxy.wait_in("last-resort", "node-2", "DOWN", "503");
+    haproxy.wait_in("last-resort", "node-2", "DOWN", "");
     assert_eq!(get(&url).0, 503);
 }
 
