@@ -9,7 +9,7 @@ use health_core::{
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use State::{Busy, Dead, Silent, Up};
+use State::{Busy, Dead, Full, Silent, Up};
 
 const TICK: Duration = Duration::from_millis(10);
 const POOL_WAIT: Duration = Duration::from_millis(4_700);
@@ -22,6 +22,8 @@ enum State {
     Busy,
     /// Refuses the connection.
     Dead,
+    /// Degrades the check.
+    Full,
     /// Responds once it is in another state.
     Silent,
 }
@@ -32,6 +34,9 @@ impl Client {
     async fn query(&self) -> Result<(), ServerError> {
         let mut states = self.0.clone();
         let state = *states.wait_for(|state| *state != Silent).await.unwrap();
+        if state == Full {
+            return Err(ServerError::new(ErrorKind::PoolBusy));
+        }
         if state == Busy {
             let death = timeout(POOL_WAIT, states.wait_for(|state| *state == Dead));
             if death.await.is_err() {
@@ -135,6 +140,18 @@ async fn an_outage_counts_within_seconds_and_its_end_at_the_next_run() {
             let time = node.time_until(Up(1), Node::is_ready).await;
             assert!(time <= ms(2_000) + TICK, "{fault:?} at {phase:?}: {time:?}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_degraded_result_neither_delays_nor_hastens_the_outage_after_it() {
+    for (fault, patience, rest) in [(Dead, 6_800, 200), (Silent, 9_400, 300)] {
+        let node = Node::start(Up(1), ms(95), |check| check).await;
+        node.assert_stays_ready(Full, ms(2_000)).await;
+
+        node.assert_stays_ready(fault, ms(patience)).await;
+        let time = node.time_until(fault, |node| !node.is_ready()).await;
+        assert!(time <= ms(rest), "{fault:?}: {time:?}");
     }
 }
 

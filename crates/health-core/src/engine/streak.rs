@@ -17,6 +17,8 @@ const STEP: Duration = Duration::from_millis(2_500);
 /// The runs that have failed in a row, while the check is not unhealthy yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct FailureStreak {
+    /// Unlike the count of the thresholds, this one leaves out the degraded results before them.
+    failures: u32,
     /// When the server began to fail, as far as the first of them shows.
     since: Option<Moment>,
     /// Whether the next run follows one that hung.
@@ -39,14 +41,15 @@ impl FailureStreak {
         usual.clamp(shortest, spec.timeout)
     }
 
-    /// Whether a run that `began` and has failed `now` reaches the threshold, because it has hung
-    /// for the time of the remaining runs. The first failure never does.
+    /// Whether a run that `began` and has failed `now` reaches the threshold. A run that has hung
+    /// for the time of the remaining ones does, unless it is the first failure.
     pub(super) fn is_confirmed_by(self, spec: &Spec, began: Moment, now: Moment) -> bool {
         let (Some(since), Some(step)) = (self.since, step(spec)) else {
             return false;
         };
         let steps = spec.thresholds.down.saturating_sub(1);
-        has_hung(spec, began, now) && now.since(since) >= step.saturating_mul(steps)
+        let has_lasted = now.since(since) >= step.saturating_mul(steps);
+        self.failures >= steps || (has_lasted && has_hung(spec, began, now))
     }
 
     /// Records a run that `began` and has ended `now`. If it has to be confirmed, returns when the
@@ -58,7 +61,7 @@ impl FailureStreak {
         began: Moment,
         now: Moment,
     ) -> Option<Moment> {
-        let (Some(failures), Some(step)) = (hysteresis.unconfirmed_failures(), step(spec)) else {
+        let Some(step) = step(spec).filter(|_| hysteresis.has_unconfirmed_failure()) else {
             let has_passed = hysteresis.status() != Some(Status::Unhealthy);
             *self = Self::default();
             if has_passed {
@@ -67,9 +70,11 @@ impl FailureStreak {
             return None;
         };
 
-        let since = self.since.filter(|_| failures > 1);
-        let since = since.unwrap_or_else(|| self.start_of_outage(spec, began, now));
-        let due = since.after(step.saturating_mul(failures));
+        self.failures = self.failures.saturating_add(1);
+        let since = self
+            .since
+            .unwrap_or_else(|| self.start_of_outage(spec, began, now));
+        let due = since.after(step.saturating_mul(self.failures));
         self.since = Some(since);
         self.follows_hang = due <= now && has_hung(spec, began, now);
         Some(due.max(now))

@@ -51,6 +51,7 @@ struct Streak {
     worse: bool,
     length: u32,
     nearest: Status,
+    last: Status,
     /// Whether the result before it was on the other side of `status`.
     reversed: bool,
 }
@@ -75,17 +76,17 @@ impl Hysteresis {
             .is_some_and(|streak| !streak.reversed || streak.length > 1)
     }
 
-    /// How many results in a row have been unhealthy, while the status is not.
-    pub(crate) fn unconfirmed_failures(self) -> Option<u32> {
+    /// Whether the last result was unhealthy, while the status is not.
+    pub(crate) fn has_unconfirmed_failure(self) -> bool {
         self.streak
-            .filter(|streak| streak.nearest == Status::Unhealthy)
-            .map(|streak| streak.length)
+            .is_some_and(|streak| streak.last == Status::Unhealthy)
     }
 
-    /// Makes the next worse result reach its threshold.
+    /// Makes the next unhealthy result reach its threshold.
     pub(crate) fn skip_to_last_failure(&mut self, thresholds: Thresholds) {
         if let Some(streak) = self.streak.as_mut().filter(|streak| streak.worse) {
             streak.length = thresholds.needed(true) - 1;
+            streak.nearest = Status::Unhealthy;
         }
     }
 
@@ -104,6 +105,7 @@ impl Hysteresis {
             worse,
             length: 1,
             nearest: raw,
+            last: raw,
             reversed: false,
         };
         let streak = match self.streak {
@@ -114,6 +116,7 @@ impl Hysteresis {
                 } else {
                     run.nearest.max(raw)
                 },
+                last: raw,
                 ..run
             },
             previous => Streak {
