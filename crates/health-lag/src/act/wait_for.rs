@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::act::wait::{FASTEST_POLL, UnprovableLag, WaitError, wait_until};
 use crate::alert::level::Condition;
+use crate::clock;
 use crate::measure::sample::Evidence;
 use crate::monitor::follower::{Follower, Snapshot};
 use crate::monitor::status::FollowerStatus;
@@ -42,7 +43,8 @@ impl Position {
     }
 
     /// Sets when the position was read, for a leader whose offsets can start again within an epoch.
-    /// Only a later sample then proves the position.
+    /// Only a later sample then proves the position. Without this time, the start of the wait
+    /// counts.
     #[doc(hidden)]
     #[must_use]
     pub fn read_at(mut self, at: Instant) -> Self {
@@ -177,13 +179,14 @@ impl Follower {
         mut position: Position,
         timeout: Duration,
     ) -> Result<(), WaitError> {
+        let began = clock::instant();
         let mut reason = None;
         let applied = wait_until(&self.shared, |lifecycle| {
             if lifecycle == Lifecycle::Stopped {
                 return Err(WaitError::Shutdown);
             }
             reason = self
-                .reason_to_wait(goal, &mut position, timeout)
+                .reason_to_wait(goal, &mut position, began, timeout)
                 .inspect_err(|_| self.request_poll(RECOVERY_POLL))?;
             if reason.is_some() {
                 self.request_poll(FASTEST_POLL);
@@ -218,6 +221,7 @@ impl Follower {
         &self,
         goal: Goal,
         position: &mut Position,
+        began: Instant,
         timeout: Duration,
     ) -> Result<Option<String>, WaitError> {
         let snapshot = self.read_current(Self::snapshot);
@@ -256,7 +260,7 @@ impl Follower {
 
         let wanted = position.offset;
         if visible >= wanted {
-            let read_at = position.read_at;
+            let read_at = position.read_at.or(last.reuses_positions.then_some(began));
             let read_at = read_at.and_then(|at| at.checked_duration_since(self.shared.origin));
             let is_outdated = last.started < read_at;
             return Ok(is_outdated.then(|| format!("{name} has not been polled since the write")));

@@ -257,6 +257,23 @@ async fn a_position_that_needs_a_new_sample_waits_for_one_fast_poll() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stored_position_needs_a_new_sample_only_if_the_leader_reuses_positions() {
+    for (sample, polls) in [(idle(), 0), (idle().reuses_positions(), 1)] {
+        let (_health, monitor, source, polling) = polled().await;
+        source.set(&[("a", sample), ("b", idle())]);
+        sleep(Duration::from_millis(2_500)).await;
+
+        let written = Position::new(100, 0).read_at(Instant::now().into_std());
+        let stored = serde_json::to_string(&written).unwrap();
+        let restored: Position = serde_json::from_str(&stored).unwrap();
+        let before = polling.state().polls;
+        let follower = monitor.follower("a").unwrap();
+        follower.wait_for(restored, MOMENT).await.unwrap();
+        assert_eq!(polling.state().polls, before + polls);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cancelled_wait_for_ends_the_fast_polls_and_disturbs_no_other_wait() {
     let (_health, monitor, source, polling) = polled().await;
     let follower = monitor.follower("a").unwrap();

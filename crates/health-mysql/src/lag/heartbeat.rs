@@ -17,8 +17,11 @@ use super::heartbeat_table::{Heartbeat, HeartbeatTable, NOT_REPLICATED};
 use super::link::{Link, cluster_view, has_replica};
 use super::primary::Primary;
 use super::reading::reading;
+use super::reset::{ResetWatch, SKIPPED, may_have_skipped};
 use super::topology::Server;
+use super::transactions::Gtids;
 use crate::connection::ConnectionSource;
+use crate::replication::Channel;
 
 /// A lag source that measures one replica with a heartbeat: a timestamp that is written to a table
 /// on the primary, and replicated with everything else.
@@ -37,6 +40,10 @@ use crate::connection::ConnectionSource;
 /// the source has seen the heartbeat change. The replica may lack every write after its last
 /// heartbeat, so routing and the throttle use the age of that heartbeat as the lag. That age is at
 /// least the time between two polls.
+///
+/// A replica that follows by GTID skips transactions after a reset of the primary's binary log, and
+/// then applies later heartbeats. If the source has seen the reset, it routes no read to the replica
+/// until that is rebuilt, like [`MysqlReplica::primary`](super::MysqlReplica::primary).
 ///
 /// In a cascade, the primary is the server at the top. Without access to the primary, use
 /// [`MysqlReplica::heartbeat`](super::MysqlReplica::heartbeat).
@@ -72,6 +79,7 @@ pub struct MysqlHeartbeat {
     silence: Duration,
     seen: Mutex<Option<Seen>>,
     age: Mutex<HeartbeatAge>,
+    reset: Mutex<ResetWatch>,
 }
 
 /// The heartbeats that were seen on a primary without a gap.
@@ -110,6 +118,7 @@ impl MysqlHeartbeat {
             is_indirect: false,
             seen: Mutex::default(),
             age: Mutex::default(),
+            reset: Mutex::default(),
         })
     }
 
@@ -186,6 +195,28 @@ impl MysqlHeartbeat {
         Err(SourceError::new(format!(
             "{observed}; no heartbeat is written without indirect_replication"
         )))
+    }
+
+    /// Whether the replica may lack writes from before its heartbeat.
+    async fn may_have_skipped(
+        &self,
+        replica: &Server,
+        channel: Option<&Channel>,
+        primary: &Server,
+    ) -> Result<bool, SourceError> {
+        let is_comparable = primary.has_binlog && !replica.shares_domain_with(primary);
+        let by_gtid = channel.filter(|channel| channel.received_gtids.is_some());
+        let Some(channel) = by_gtid.filter(|_| is_comparable) else {
+            return Ok(false);
+        };
+        let Some(applied) = Gtids::query(&self.replica, replica).await? else {
+            return Ok(false);
+        };
+        let written = Gtids::query(&self.primary.source, primary);
+        let Some(written) = query_leader(&self.name, written).await? else {
+            return Ok(false);
+        };
+        may_have_skipped(&self.reset, &self.replica, channel, &applied, &written).await
     }
 
     /// Returns the heartbeat that follows `last`, and writes it if the primary `is_followed`.
@@ -316,6 +347,7 @@ impl LagSource for MysqlHeartbeat {
             .iter()
             .min_by_key(|channel| (channel.primary_id != primary.id, channel.runs()));
         let applied = self.table.read(&self.replica, primary.id).await?;
+        let may_have_skipped = self.may_have_skipped(&replica, channel, &primary).await?;
 
         let link = Link::new(channel, primary.id);
         let can_write = self.writes && primary.is_writable;
@@ -334,17 +366,23 @@ impl LagSource for MysqlHeartbeat {
         let complete_until =
             applied.and_then(|heartbeat| lock(&self.age).complete_until(heartbeat));
         let age = complete_until.map(|instant| server::now().saturating_duration_since(instant));
+        let age = age.filter(|_| !may_have_skipped);
         let sample = seen.sample(applied, reports_distance);
         let sample = sample.map(|sample| {
             sample
                 .reported_lag(sample.reported_lag.max(reported))
                 .possible_lag(age.unwrap_or(Duration::MAX))
+                .unproven(may_have_skipped)
         });
 
-        let reading = match channel {
+        let mut reading = match channel {
             Some(channel) => reading(&self.name, sample, channel, None),
             None => FollowerReading::new(&self.name, sample),
         };
+        // The cause of a lag is more urgent.
+        reading.remark = reading
+            .remark
+            .or(may_have_skipped.then(|| SKIPPED.to_owned()));
         Ok(Readings::new().follower(reading).leader(newest, primary.id))
     }
 }

@@ -15,7 +15,7 @@ use super::primary::Primary;
 use super::progress::Progress;
 use super::reading::reading;
 use super::reported_lag::ReportedLag;
-use super::reset::{Commands, Observation, ResetWatch};
+use super::reset::{ResetWatch, SKIPPED, may_have_skipped};
 use super::topology::Server;
 use super::transactions::{Gtids, Transactions};
 use crate::connection::ConnectionSource;
@@ -24,8 +24,6 @@ use crate::replication::Channel;
 const SHARED_DOMAIN: &str = "it and its primary follow each other and are writable in one GTID domain; \
     give them distinct values of gtid_domain_id, or set read_only on the replica";
 const DOUBTFUL: &str = "its GTIDs do not prove that it has the transactions of its primary";
-const SKIPPED: &str = "it may have skipped transactions, because the binary log of its primary was \
-    reset or truncated; rebuild it, and point it at the primary again";
 
 /// A lag source for one replication channel of a replica. It compares global transaction ids
 /// (GTIDs), so it writes nothing and needs no table.
@@ -193,7 +191,8 @@ impl MysqlReplica {
             return Ok((sample_without_positions(channel), None));
         };
 
-        let may_have_skipped = self.may_have_skipped(channel, &applied, &written).await?;
+        let may_have_skipped =
+            may_have_skipped(&self.reset, &self.replica, channel, &applied, &written).await?;
         let mut found = Transactions::find(replica, channel, &applied, Some(&written))?;
         found.are_proven &= !may_have_skipped;
         // In a cascade the replica follows another server, but all transactions come from the top.
@@ -207,29 +206,7 @@ impl MysqlReplica {
         } else {
             sample.unproven.then_some(DOUBTFUL)
         };
-        Ok((sample.epoch(primary.id), remark))
-    }
-
-    async fn may_have_skipped(
-        &self,
-        channel: &Channel,
-        applied: &Gtids,
-        written: &Gtids,
-    ) -> Result<bool, SourceError> {
-        let mut observation = Observation::new(channel, applied, written)?;
-        if !lock(&self.reset).needs(&observation) {
-            return Ok(false);
-        }
-
-        // `channel` is older than `applied`, so its counts may lack the transactions that show a
-        // reset.
-        if observation.depends_on_counts() {
-            let replica = Server::query(&self.replica).await?;
-            let channel = replica.channel(self.channel.as_deref())?;
-            observation.update_counts(channel, applied, written)?;
-        }
-        let commands = Commands::query(&self.replica).await?;
-        Ok(lock(&self.reset).observe(&observation, commands))
+        Ok((sample.epoch(primary.id).reuses_positions(), remark))
     }
 
     /// The lag that the servers report, as far as it is plausible.

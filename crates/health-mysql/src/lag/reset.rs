@@ -5,17 +5,46 @@
 //! GTIDs of both servers are those of a sound pair. So only a source that has seen the replica
 //! beyond its primary knows of the gap.
 
+use std::sync::Mutex;
+
+use health_core::integration::lock;
 use health_lag::SourceError;
 
 use super::mariadb_gtids::{MariadbGtids, position};
 use super::query::{explain, source_error};
+use super::topology::Server;
 use super::transactions::Gtids;
 use crate::availability::optional_rows;
 use crate::connection::ConnectionSource;
 use crate::replication::Channel;
 
+pub(super) const SKIPPED: &str = "it may have skipped transactions, because the binary log of its primary was \
+    reset or truncated; rebuild it, and point it at the primary again";
 const COMMANDS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN \
     ('Com_change_master', 'Com_change_replication_source', 'Com_reset', 'Uptime')";
+
+/// Adds the GTIDs of one poll to `watch`, and returns whether the replica may have skipped
+/// transactions. `applied` must have been read after `channel`, and before `written`.
+pub(super) async fn may_have_skipped(
+    watch: &Mutex<ResetWatch>,
+    replica: &ConnectionSource,
+    channel: &Channel,
+    applied: &Gtids,
+    written: &Gtids,
+) -> Result<bool, SourceError> {
+    let mut observation = Observation::new(channel, applied, written)?;
+    if !lock(watch).needs(&observation) {
+        return Ok(false);
+    }
+
+    // `channel` is older than `applied`, so its counts may lack the transactions that show a reset.
+    if observation.depends_on_counts() {
+        let later = Server::query(replica).await?;
+        observation.update_counts(later.channel(Some(&channel.name))?, applied, written)?;
+    }
+    let commands = Commands::query(replica).await?;
+    Ok(lock(watch).observe(&observation, commands))
+}
 
 /// What the GTIDs of one poll show of a reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +70,7 @@ struct Counts {
 
 /// What one poll shows of a replica and its primary.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Observation {
+struct Observation {
     sign: Option<Sign>,
     /// The SQL thread runs.
     applies: bool,
@@ -53,11 +82,7 @@ pub(super) struct Observation {
 }
 
 impl Observation {
-    pub(super) fn new(
-        channel: &Channel,
-        applied: &Gtids,
-        written: &Gtids,
-    ) -> Result<Self, SourceError> {
+    fn new(channel: &Channel, applied: &Gtids, written: &Gtids) -> Result<Self, SourceError> {
         let mut observation = Self {
             sign: None,
             applies: channel.applies,
@@ -86,12 +111,12 @@ impl Observation {
     }
 
     /// Whether only MariaDB's counts can show a reset in this poll.
-    pub(super) fn depends_on_counts(&self) -> bool {
+    fn depends_on_counts(&self) -> bool {
         self.sign.is_none() && self.counts.is_some()
     }
 
     /// Takes the counts from a later status of the `channel`.
-    pub(super) fn update_counts(
+    fn update_counts(
         &mut self,
         channel: &Channel,
         applied: &Gtids,
@@ -145,13 +170,13 @@ fn is_idle(channel: &Channel) -> bool {
 /// operator runs them to rebuild a replica, or to point it at a primary. Unlike the state between
 /// those steps, the count is still there at the next poll.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Commands {
+struct Commands {
     count: u64,
     uptime: u64,
 }
 
 impl Commands {
-    pub(super) async fn query(replica: &ConnectionSource) -> Result<Self, SourceError> {
+    async fn query(replica: &ConnectionSource) -> Result<Self, SourceError> {
         let rows = explain(replica, |deadline| {
             optional_rows(replica, COMMANDS, deadline)
         })
@@ -204,12 +229,12 @@ struct Suspicion {
 
 impl ResetWatch {
     /// Whether this poll must call [`observe`](Self::observe). A sound pair saves that query.
-    pub(super) fn needs(&self, observation: &Observation) -> bool {
+    fn needs(&self, observation: &Observation) -> bool {
         self.0.is_some() || observation.sign.is_some()
     }
 
     /// Returns whether the replica may have skipped transactions.
-    pub(super) fn observe(&mut self, observation: &Observation, commands: Commands) -> bool {
+    fn observe(&mut self, observation: &Observation, commands: Commands) -> bool {
         let suspicion = self.0.get_or_insert_with(|| Suspicion {
             last_commands: commands,
             ..Suspicion::default()

@@ -15,7 +15,9 @@ use crate::connection::{ConnectionSource, READ_ONLY, is_off};
 ///
 /// The position is a number of transactions, so the follower's source must be a
 /// [`MysqlReplica`](super::MysqlReplica) with its [primary](super::MysqlReplica::primary). With
-/// other sources the wait fails.
+/// other sources the wait fails. A reset of the binary log starts the numbers again, so only a poll
+/// that begins after this call proves the position. For a deserialized position, the poll must
+/// begin after the call of `wait_for`.
 ///
 /// # Errors
 ///

@@ -17,7 +17,7 @@ use mysql_async::{Conn, Row};
 use tokio::time::{sleep, timeout};
 
 use crate::custom::database;
-use crate::lag::{by_gtid, by_gtid_alone, load, root, run};
+use crate::lag::{by_gtid, by_gtid_alone, heartbeat, load, root, run};
 use crate::topology::{on, pair, server};
 
 /// What a new monitor allows.
@@ -380,6 +380,56 @@ async fn a_replica_that_skips_writes_after_a_reset_is_not_current_until_it_is_re
     on(&replica, rewind).await;
     on(&replica, "START REPLICA").await;
     assert_caught_up(&source).await;
+}
+
+#[tokio::test]
+async fn a_position_from_a_session_is_not_proven_by_a_sample_from_before_a_reset() {
+    let (primary, replica) = pair().await;
+    let written = write(&primary, 20).await;
+    assert_proven(&replica, &primary, written).await;
+
+    let health = Health::new();
+    let monitor = LagMonitor::new(&health).unwrap();
+    health.start().unwrap();
+    let poller = monitor.poll("p", compared(&replica, &primary));
+    let mut polls = poller.interval(Duration::from_secs(60)).start().unwrap();
+    polls.next().await.unwrap();
+    let follower = monitor.follower("r").unwrap();
+    let wait = async |position: Position, limit| {
+        let restored = Position::new(position.offset(), position.epoch().unwrap());
+        follower.wait_for(restored, limit).await
+    };
+    wait(written, WAIT_LIMIT).await.unwrap();
+
+    // The last wait may have left one poll to come.
+    let _ = timeout(Duration::from_millis(200), polls.next()).await;
+    reset(&primary).await;
+    let skipped = write(&primary, 1).await;
+    wait(skipped, Duration::from_millis(200)).await.unwrap_err();
+    health.stop().await;
+}
+
+#[tokio::test]
+async fn a_heartbeat_does_not_prove_a_replica_that_skips_writes_after_a_reset() {
+    let (primary, replica) = pair().await;
+    write(&primary, 20).await;
+    let source = Polled::new("r", heartbeat(&replica, &primary).enable_writes());
+    let is_proven = |sample: &Sample| sample.behind() == 0 && !sample.unproven && !sample.stopped;
+    source.sample("a proof", is_proven).await;
+
+    on(&replica, "STOP REPLICA").await;
+    reset(&primary).await;
+    source.remarked("replication is stopped").await;
+    write(&primary, 200).await;
+    on(&replica, "START REPLICA").await;
+    let is_level = |sample: &Sample| sample.behind() == 0 && !sample.stopped;
+    let sample = source.sample("a new heartbeat", is_level).await;
+    assert!(sample.unproven, "{sample:?}");
+    source.remarked("was reset").await;
+
+    on(&replica, "STOP REPLICA; RESET REPLICA ALL").await;
+    follow(&replica, &primary, "").await;
+    source.sample("a proof", is_proven).await;
 }
 
 #[tokio::test]
