@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Instant;
 
 use health_checks::InvalidSettings;
 use health_checks::server::{ErrorKind, Resolver, ServerError, connect_to_any, describe_parameter};
@@ -44,8 +45,9 @@ pub(crate) struct Connector {
 
 pub(crate) struct Connection {
     pub(crate) commands: MultiplexedConnection,
-    /// The response to the login's `PING` and its latency, until the first command is sent.
-    pub(crate) login_ping: Option<(Value, f64)>,
+    /// The response to the login's `PING`, its latency and when it arrived, until the first command
+    /// is sent.
+    pub(crate) login_ping: Option<((Value, f64), Instant)>,
     /// Drives a TLS connection, and closes it when dropped.
     _driver: JoinSet<()>,
 }

@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use health_core::{CheckExt, CheckState, CheckStatus, Probe, Registration, model::Cause};
 
 use crate::harness::{Monitored, WAIT_LIMIT, run_command};
+use crate::proxy::Proxy;
 use crate::server::Server;
 use crate::warnings::BUSY_TIMEOUT;
 
@@ -17,6 +18,8 @@ const HANG_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout of a run while the dependency is down. Only clients that wait for its return reach
 /// it.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The delay of each response on a slow link.
+const ROUND_TRIP: Duration = Duration::from_millis(250);
 
 /// Asserts that critical checks on pools that `fill_pools` has just filled are degraded while the
 /// server responds, also after `limit_connections` has made it refuse logins, and unhealthy while
@@ -60,6 +63,30 @@ pub async fn full_pools_survive_rejected_logins<T>(
     drop(connections);
     all_become(&checks, CheckStatus::Healthy).await;
     join_all(checks.into_iter().map(Monitored::stop)).await;
+}
+
+/// Asserts that the check which `connect` creates for a port passes on a slow link, although a run
+/// has time for this many `queries`, but not for a login too. When the link loses the data of the
+/// connections that are open, the check fails, and recovers on a new one.
+pub async fn recovers_on_a_slow_link(
+    server: &Server,
+    queries: u8,
+    connect: impl Fn(u16) -> Registration,
+) {
+    let run = async |spare_round_trips: f64| {
+        let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
+        proxy.delay_responses(ROUND_TRIP);
+        let timeout = ROUND_TRIP.mul_f64(f64::from(queries) + spare_round_trips);
+        let check = Monitored::start(connect(port).timeout(timeout).thresholds(1, 1));
+        check.run_until("a login", CheckState::is_healthy).await;
+
+        proxy.blackhole_existing();
+        check.run_until("a hang", |state| !state.is_healthy()).await;
+        check.run_until("a new login", CheckState::is_healthy).await;
+        check.stop().await;
+    };
+    // The first run ends during the login, or during a query.
+    join_all([0.8, 1.8, 2.8].map(run)).await;
 }
 
 /// Starts the checks as critical ones, and waits until their pools have served them.

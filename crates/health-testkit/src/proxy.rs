@@ -17,6 +17,7 @@ pub struct Proxy {
     /// Connections with a lower number lose all data.
     blackholed: AtomicUsize,
     is_slow: AtomicBool,
+    response_delay: Mutex<Duration>,
     /// The client's side of each open connection, by its number.
     clients: Mutex<BTreeMap<usize, TcpStream>>,
 }
@@ -38,8 +39,10 @@ impl Proxy {
             let handle = client.try_clone().unwrap();
             proxy.clients.lock().unwrap().insert(number, handle);
             thread::scope(|scope| {
-                scope.spawn(|| proxy.forward(number, &client, &server));
-                proxy.forward(number, &server, &client);
+                scope.spawn(|| proxy.forward(number, &client, &server, || Duration::ZERO));
+                proxy.forward(number, &server, &client, || {
+                    *proxy.response_delay.lock().unwrap()
+                });
             });
             proxy.clients.lock().unwrap().remove(&number);
         });
@@ -72,10 +75,28 @@ impl Proxy {
         self.is_slow.store(is_slow, SeqCst);
     }
 
-    fn forward(&self, number: usize, mut from: &TcpStream, mut to: &TcpStream) {
-        let mut buffer = [0; 4_096];
-        while let Ok(length @ 1..) = from.read(&mut buffer) {
-            if self.is_slow.load(SeqCst) {
+    /// Makes each response of the server arrive this much later.
+    pub fn delay_responses(&self, delay: Duration) {
+        *self.response_delay.lock().unwrap() = delay;
+    }
+
+    fn forward(
+        &self,
+        number: usize,
+        mut from: &TcpStream,
+        mut to: &TcpStream,
+        delay: impl Fn() -> Duration,
+    ) {
+        let mut buffer = vec![0; 65_536];
+        while let Ok(1..) = from.peek(&mut [0]) {
+            // The parts of a message that arrive meanwhile are not delayed again.
+            thread::sleep(delay());
+            let is_slow = self.is_slow.load(SeqCst);
+            let limit = if is_slow { 4_096 } else { buffer.len() };
+            let Ok(length) = from.read(&mut buffer[..limit]) else {
+                break;
+            };
+            if is_slow {
                 thread::sleep(Duration::from_millis(100));
             }
             if number >= self.blackholed.load(SeqCst) {

@@ -4,8 +4,10 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use health_core::integration::lock;
+use scopeguard::{ScopeGuard, guard_on_success};
 
 use super::error::{ErrorKind, ServerError, Stage, within};
+use super::logins::Logins;
 use super::rejection::{RejectionPeriod, log_warning};
 use crate::clock;
 
@@ -15,6 +17,8 @@ const RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// After this many renewals in a row without a response, the old connections no longer count as
 /// evidence.
 const MAX_FAILED_RENEWALS: u32 = 3;
+/// Shorter than a default run, so that each run tries a new login while the server is silent.
+const LOGIN_PATIENCE: Duration = Duration::from_secs(2);
 
 /// A connection that is opened on demand, kept between calls, and replaced when it ends. Concurrent
 /// calls each get their own.
@@ -23,11 +27,14 @@ pub struct Dedicated<C> {
     /// What messages call the server.
     name: &'static str,
     idle: Mutex<Idle<C>>,
+    logins: Logins<C>,
 }
 
 #[derive(Debug)]
 struct Idle<C> {
     connections: Vec<C>,
+    /// How long cancelled requests may still wait before their connection is closed.
+    grace: Duration,
     /// When the check last tried to connect.
     attempted: Instant,
     failed_renewals: u32,
@@ -42,21 +49,33 @@ struct RejectedLogin {
     error: ServerError,
 }
 
-impl<C> Dedicated<C> {
+impl<C: Send + 'static> Dedicated<C> {
     /// Creates a connection to the server called `name`, which the first call opens.
     pub fn new(name: &'static str) -> Self {
+        Self::with_patience(name, LOGIN_PATIENCE)
+    }
+
+    /// Like [`new`](Self::new), but calls keep waiting for a login until it has been silent for
+    /// `patience`.
+    pub fn with_patience(name: &'static str, patience: Duration) -> Self {
         let idle = Mutex::new(Idle {
             connections: Vec::new(),
+            grace: Duration::ZERO,
             attempted: clock::instant(),
             failed_renewals: 0,
             rejected_login: None,
         });
-        Self { name, idle }
+        let logins = Logins::new(patience);
+        Self { name, idle, logins }
     }
 
     /// Runs `send` on the open connection, or on one that `connect` opens. The connection stays
-    /// open if it is intact and `keep` accepts the result. Cancel safe: a connection that awaits a
-    /// response is closed.
+    /// open if it is intact and `keep` accepts the result.
+    ///
+    /// Cancel safe. A login continues, and the next call waits for it. A connection that awaits a
+    /// response is closed, unless the login has taken more of the call's time than the request: on
+    /// a slow link, each call would otherwise log in and run out of time. So `send` must work on a
+    /// connection whose last request was cancelled.
     ///
     /// The server may have closed a connection since the last call. So if `send` finds an old
     /// connection ended, it runs again on a new one.
@@ -72,22 +91,24 @@ impl<C> Dedicated<C> {
         keep: impl Fn(&Result<T, ServerError>) -> bool,
     ) -> Result<T, ServerError>
     where
-        F: Future<Output = Result<C, ServerError>>,
+        F: Future<Output = Result<C, ServerError>> + Send + 'static,
     {
         until(deadline, Stage::Connect, self.renew(connect())).await??;
         loop {
-            let open = self.take();
-            let is_reused = open.is_some();
-            let mut connection = if let Some(connection) = open {
-                connection
+            let (connection, is_reused) = if let Some(connection) = self.take() {
+                (connection, true)
             } else {
-                let login = until(deadline, Stage::Connect, connect()).await?;
-                let connection = login.map_err(ServerError::of_login)?;
-                lock(&self.idle).rejected_login = None;
-                connection
+                let login = self.resume_or_start(connect());
+                let login = until(deadline, Stage::Connect, login).await?;
+                login.map_err(ServerError::of_login)?
             };
 
+            let sent = clock::instant();
+            let mut connection = guard_on_success(connection, |connection| {
+                self.keep_within_grace(connection, sent);
+            });
             let result = until(deadline, Stage::Query, send(&mut connection)).await?;
+            let connection = ScopeGuard::into_inner(connection);
             if keep(&result) {
                 self.release(connection, &result);
             }
@@ -95,6 +116,37 @@ impl<C> Dedicated<C> {
                 return result;
             }
         }
+    }
+
+    /// Opens a connection for a request that must not be repeated. If an earlier call's login has
+    /// opened it, it may have ended since. Cancel safe, like [`call`](Self::call).
+    ///
+    /// # Errors
+    ///
+    /// The login fails.
+    pub async fn log_in(
+        &self,
+        connect: impl Future<Output = Result<C, ServerError>> + Send + 'static,
+    ) -> Result<C, ServerError> {
+        let (connection, _) = self.resume_or_start(connect).await?;
+        Ok(connection)
+    }
+
+    /// Also returns whether the connection is from the login of an earlier call.
+    async fn resume_or_start(
+        &self,
+        connect: impl Future<Output = Result<C, ServerError>> + Send + 'static,
+    ) -> Result<(C, bool), ServerError> {
+        let began = clock::instant();
+        let opened = match self.logins.resume().await {
+            Some(result) => (result?, true),
+            None => (self.logins.start(connect).await?, false),
+        };
+
+        let mut idle = lock(&self.idle);
+        idle.grace = clock::instant().saturating_duration_since(began);
+        idle.rejected_login = None;
+        Ok(opened)
     }
 
     /// Takes the open connection, to close it or to send a request that must not be repeated.
@@ -111,6 +163,20 @@ impl<C> Dedicated<C> {
 
     fn keep(&self, connection: C) {
         lock(&self.idle).connections.push(connection);
+        // A second connection would miss the renewals.
+        self.logins.abandon();
+    }
+
+    /// Keeps a connection whose request was cancelled, unless the request has used up the grace.
+    fn keep_within_grace(&self, connection: C, sent: Instant) {
+        let waited = clock::instant().saturating_duration_since(sent);
+        let mut idle = lock(&self.idle);
+        idle.grace = idle.grace.saturating_sub(waited);
+        let is_kept = !idle.grace.is_zero();
+        drop(idle);
+        if is_kept {
+            self.keep(connection);
+        }
     }
 
     /// Whether a connection is open and idle.
@@ -177,6 +243,7 @@ impl<C> Idle<C> {
         match connected {
             Ok(connection) => {
                 self.connections = vec![connection];
+                self.grace = Duration::ZERO;
                 self.rejected_login = None;
             }
             Err(error) => match error.kind() {
@@ -239,8 +306,64 @@ fn until<F: Future>(
 mod tests {
     use std::future::pending;
 
+    use tokio::time::{sleep, timeout};
+
     use super::super::rejection::MAX_REJECTION_TIME;
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_link_passes_in_a_later_call_and_a_hanging_connection_is_closed() {
+        let secs = Duration::from_secs;
+        // The times of the login and of each request, and for each call of 10 s whether it passes
+        // and leaves a connection.
+        for (login, request, expected) in [
+            (3, 3, &[(true, true)][..]),
+            (8, 3, &[(false, true), (true, true)]),
+            (11, 3, &[(false, false), (true, true)]),
+            (19, 3, &[(false, false), (false, true), (true, true)]),
+            (3, 99, &[(false, false)]),
+            (8, 99, &[(false, true), (false, false)]),
+        ] {
+            let connect = || async move {
+                for _ in 0..login {
+                    sleep(secs(1)).await;
+                }
+                Ok(())
+            };
+            let send = async |(): &mut ()| {
+                sleep(secs(request)).await;
+                Ok(())
+            };
+
+            for has_deadline in [true, false] {
+                let dedicated = Dedicated::new("db");
+                for (number, expected) in expected.iter().enumerate() {
+                    let deadline = has_deadline.then(|| clock::instant() + secs(10));
+                    let call = timeout(secs(10), dedicated.call(deadline, connect, send, |_| true));
+                    let passes = matches!(call.await, Ok(Ok(())));
+                    let found = (passes, dedicated.is_open());
+                    assert_eq!(found, *expected, "{login} {request} {number}");
+                }
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_connection_of_an_earlier_login_is_replaced_if_it_has_ended() {
+        let dedicated = Dedicated::new("db");
+        let slow = dedicated.log_in(async {
+            sleep(LOGIN_PATIENCE).await;
+            Ok("old")
+        });
+        timeout(LOGIN_PATIENCE / 2, slow).await.unwrap_err();
+        let send = async |connection: &mut &'static str| match *connection {
+            "old" => Err(ServerError::new(ErrorKind::Ended)),
+            new => Ok(new),
+        };
+
+        let result = dedicated.call(None, || async { Ok("new") }, send, |_| true);
+        assert_eq!(result.await.unwrap(), "new");
+    }
 
     #[tokio::test]
     async fn only_an_ended_connection_is_replaced_within_a_call() {
@@ -316,7 +439,7 @@ mod tests {
 
     /// Renews after a minute, with this result of the login.
     async fn renew(
-        idle: &Dedicated<&str>,
+        idle: &Dedicated<&'static str>,
         login: Result<(), ErrorKind>,
     ) -> Result<(), ServerError> {
         tokio::time::advance(RENEWAL_INTERVAL).await;

@@ -7,9 +7,6 @@ use std::cell::Cell;
 use std::future::poll_fn;
 use std::mem::replace;
 use std::pin::Pin;
-use std::sync::Arc;
-
-use futures_util::task::AtomicWaker;
 
 tokio::task_local! {
     /// Whether the wake that has caused the current poll counts as a response.
@@ -38,24 +35,4 @@ pub fn on_response<F: Future>(
 pub(super) fn count_as_response(is_response: bool) {
     // Without an enclosing call, nothing observes the responses.
     let _ = IS_RESPONSE.try_with(|cell| cell.set(is_response));
-}
-
-/// Shows the responses that a spawned task gets to the task that awaits it.
-#[derive(Clone, Debug, Default)]
-pub struct ResponseRelay(Arc<AtomicWaker>);
-
-impl ResponseRelay {
-    /// Awaits `work` in the spawned task.
-    pub async fn send<F: Future>(&self, work: Pin<&mut F>) -> F::Output {
-        on_response(work, || self.0.wake()).await
-    }
-
-    /// Awaits the `end` of the spawned task, and is woken by each of its responses.
-    pub async fn receive<F: Future>(&self, mut end: Pin<&mut F>) -> F::Output {
-        poll_fn(|cx| {
-            self.0.register(cx.waker());
-            end.as_mut().poll(cx)
-        })
-        .await
-    }
 }

@@ -11,7 +11,8 @@ use health_testkit::authority::Authority;
 use health_testkit::harness::{Monitored, alone_under, result};
 use health_testkit::input::{assert_hides_key, marked, padded};
 use health_testkit::mysql;
-use health_testkit::server::PASSWORD;
+use health_testkit::outage::recovers_on_a_slow_link;
+use health_testkit::server::{PASSWORD, Server};
 use mysql_async::{ClientIdentity, Opts, OptsBuilder, SslOpts};
 
 use crate::lag::run;
@@ -185,6 +186,22 @@ async fn a_server_without_tls() {
     let state = result(MysqlCheck::connect(&url).unwrap()).await;
     assert_failed_with(&state, "the server does not support TLS");
     mysql::end(server);
+}
+
+#[tokio::test]
+async fn a_login_and_the_queries_may_take_longer_than_a_run() {
+    let authority = Authority::new();
+    let encrypted = mysql::start_with_tls(authority.issue("localhost", 60), &authority.root);
+    let plain = mysql::start_without_tls();
+    let recovers = async |server: &Server| {
+        mysql::create_users(server.port).await;
+        recovers_on_a_slow_link(server, 3, |port| {
+            let url = mysql::address("app", port);
+            MysqlCheck::connect(&url).unwrap().into()
+        })
+        .await;
+    };
+    tokio::join!(recovers(&encrypted), recovers(&plain));
 }
 
 #[test]

@@ -11,6 +11,7 @@ use health_nats::{ConnectionSource, NatsCheck, NatsPubSub};
 use health_testkit::assertions::assert_run_unhealthy;
 use health_testkit::authority::Authority;
 use health_testkit::harness::block_on;
+use health_testkit::outage::recovers_on_a_slow_link;
 use health_testkit::server::{Server, free_port};
 use health_testkit::tls::{self, Files, passes};
 use health_testkit::warnings::rejected_logins_only_degrade;
@@ -84,6 +85,18 @@ async fn the_options_of_the_service_decide_whether_tls_is_optional() {
     .await;
     let url = format!("tls://127.0.0.1:{}", plain.port);
     assert_run_unhealthy(check(&url, optional), "has no TLS connection").await;
+}
+
+#[tokio::test]
+async fn a_login_and_the_echo_may_take_longer_than_a_run() {
+    let files = Files::new(&Authority::new(), "localhost");
+    let options = ConnectOptions::new().add_root_certificates((&files.root).into());
+    let server = start(files, false);
+    recovers_on_a_slow_link(&server, 2, |port| {
+        let url = format!("tls://localhost:{port}");
+        NatsCheck::new(ConnectionSource::connect_with(&url, options.clone()).unwrap()).into()
+    })
+    .await;
 }
 
 #[tokio::test]

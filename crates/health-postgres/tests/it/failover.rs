@@ -11,6 +11,7 @@ use health_postgres::lag::PostgresSlots;
 use health_postgres::{ConnectionSource, PostgresCheck, PostgresStore};
 use health_testkit::assertions::assert_failed_with;
 use health_testkit::harness::Monitored;
+use health_testkit::outage::recovers_on_a_slow_link;
 use health_testkit::postgres::{self, address};
 use health_testkit::proxy::Proxy;
 use health_testkit::raw;
@@ -134,6 +135,17 @@ async fn a_silent_address_of_a_name_is_skipped() {
     let url = address("app", server.port).replace("127.0.0.1", "localhost");
     let store = PostgresStore::connect(&url, "shop").unwrap();
     retry(async || store.get(LEADER).await.ok()).await;
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn a_login_and_the_query_may_take_longer_than_a_run() {
+    let server = postgres::start().await;
+    recovers_on_a_slow_link(&server, 2, |port| {
+        let url = format!("{}?sslmode=disable", address("app", port));
+        PostgresCheck::connect(&url).unwrap().into()
+    })
+    .await;
     postgres::end(server);
 }
 

@@ -7,7 +7,7 @@ use health_redis::{ConnectionSource, RedisCheck, RedisKeyValue, RedisPubSub, Tls
 use health_testkit::assertions::{assert_run_unhealthy, wait_for_cleanup};
 use health_testkit::authority::Authority;
 use health_testkit::lag::as_check;
-use health_testkit::outage::recovers_from_hang;
+use health_testkit::outage::{recovers_from_hang, recovers_on_a_slow_link};
 use health_testkit::server::Server;
 use health_testkit::tls::{self, Files, passes};
 
@@ -60,6 +60,16 @@ async fn insecure_accepts_any_certificate() {
     wait_for_cleanup(server.port).await;
     let plain = RedisCheck::connect(&crate::url(&server)).unwrap();
     assert_run_unhealthy(plain, "closed the connection").await;
+}
+
+#[tokio::test]
+async fn a_login_and_the_commands_may_take_longer_than_a_run() {
+    let server = start(Files::new(&Authority::new(), "localhost"), "no");
+    recovers_on_a_slow_link(&server, 2, |port| {
+        let url = format!("rediss://127.0.0.1:{port}#insecure");
+        RedisCheck::connect(&url).unwrap().into()
+    })
+    .await;
 }
 
 #[tokio::test]
