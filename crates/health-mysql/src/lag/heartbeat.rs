@@ -204,9 +204,8 @@ impl MysqlHeartbeat {
         channel: Option<&Channel>,
         primary: &Server,
     ) -> Result<bool, SourceError> {
-        let is_comparable = primary.has_binlog && !replica.shares_domain_with(primary);
         let by_gtid = channel.filter(|channel| channel.received_gtids.is_some());
-        let Some(channel) = by_gtid.filter(|_| is_comparable) else {
+        let Some(channel) = by_gtid.filter(|_| primary.has_binlog) else {
             return Ok(false);
         };
         let Some(applied) = Gtids::query(&self.replica, replica).await? else {

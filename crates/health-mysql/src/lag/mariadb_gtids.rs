@@ -88,13 +88,18 @@ impl MariadbGtids {
     }
 
     /// Whether this replica has a transaction that `primary` wrote, with a higher sequence number
-    /// than that server knows. A domain that the primary has deleted from its log does not count.
+    /// than that server knows, or than its last write. A domain that the primary has deleted from
+    /// its log does not count.
     pub(super) fn is_beyond(&self, primary: &Self) -> bool {
         let replicated = self.replicated.written_by(&[primary.server_id]);
         replicated.iter().any(|gtid| {
             let is_in_use =
                 gtid.domain == primary.domain || primary.last.of_domain(gtid.domain).is_some();
-            is_in_use && gtid.sequence > primary.history.highest(gtid.domain)
+            let is_unknown = is_in_use && gtid.sequence > primary.history.highest(gtid.domain);
+            // In a ring the primary has replicated its own transactions, and a reset keeps that
+            // position. Only its next write shows that the numbers have started again.
+            let has_restarted = (1..gtid.sequence).contains(&primary.logged.last_like(&gtid));
+            is_unknown || has_restarted
         })
     }
 
@@ -244,6 +249,22 @@ pub(super) mod tests {
             let primary = gtids(&server(1, is_ring), log, "");
             let replica = gtids(&server(2, true), own_log, replicated);
             assert_eq!(replica.proven(&primary).count(), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn a_replica_is_beyond_a_primary_whose_numbers_have_started_again() {
+        for (case, log, of_primary, expected) in [
+            ("a pair", "0-1-99", "", false),
+            ("a reset", "", "", true),
+            ("a ring", "0-1-90", "0-1-90", false),
+            ("a reset in a ring", "0-1-5", "0-1-90", true),
+            ("restored from a backup", "", "0-1-90", false),
+            ("restored, and replicated since", "0-2-95", "0-2-95", false),
+        ] {
+            let primary = gtids(&server(1, true), log, of_primary);
+            let replica = gtids(&server(2, true), "", "0-1-90");
+            assert_eq!(replica.is_beyond(&primary), expected, "{case}");
         }
     }
 

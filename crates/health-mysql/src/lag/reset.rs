@@ -102,7 +102,12 @@ impl Observation {
                 if applied.is_beyond(written) {
                     observation.sign = Some(Sign::Certain);
                 } else if waits_for_primary {
-                    observation.sign = applied.number_past_log_of(written).map(Sign::Possible);
+                    // A number that this channel has not received is from another channel.
+                    let received = observation.counts.map_or(0, |counts| counts.received);
+                    let number = applied.number_past_log_of(written);
+                    observation.sign = number
+                        .filter(|number| *number <= received)
+                        .map(Sign::Possible);
                 }
             }
             _ => {}

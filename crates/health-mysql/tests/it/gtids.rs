@@ -432,6 +432,68 @@ async fn a_heartbeat_does_not_prove_a_replica_that_skips_writes_after_a_reset() 
     source.sample("a proof", is_proven).await;
 }
 
+/// The primary's own transactions return to it, and a reset keeps them in `gtid_slave_pos`.
+#[tokio::test]
+async fn on_mariadb_a_ring_does_not_hide_a_reset() {
+    for shares_domain in [false, true] {
+        let (primary, replica) = pair().await;
+        follow(&primary, &replica, "").await;
+        streams(&primary).await;
+        write(&primary, 20).await;
+        let beating = Polled::new("r", heartbeat(&replica, &primary).enable_writes());
+        let mut sources = vec![beating];
+        if !shares_domain {
+            on(&replica, "SET GLOBAL read_only = 1").await;
+            sources.push(by_gtid(&replica, &primary));
+        }
+        for source in &sources {
+            assert_caught_up(source).await;
+        }
+
+        replicated(&replica, &primary).await;
+        replicated(&primary, &replica).await;
+        on(&replica, "STOP REPLICA").await;
+        reset(&primary).await;
+        write(&primary, 1).await;
+        for source in &sources {
+            source.remarked("replication is stopped").await;
+        }
+
+        write(&primary, 200).await;
+        on(&replica, "START REPLICA").await;
+        for source in &sources {
+            let is_level = |sample: &Sample| sample.behind() == 0 && !sample.stopped;
+            let sample = source.sample("equal positions", is_level).await;
+            assert!(sample.unproven, "{shares_domain}: {sample:?}");
+            source.remarked("was reset").await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn on_mariadb_another_channel_in_the_same_domain_is_not_a_reset() {
+    let (primary, replica) = pair().await;
+    let source = Polled::new("r", heartbeat(&replica, &primary).enable_writes());
+    assert_caught_up(&source).await;
+    replicated(&replica, &primary).await;
+
+    let other = server(3);
+    on(&other, "SET gtid_seq_no = 5000; CREATE DATABASE other").await;
+    let port = other.port;
+    let follow_by_file = format!(
+        "CHANGE MASTER 'other' TO master_host='127.0.0.1', master_port={port}, \
+         master_user='root', master_use_gtid=no; START SLAVE 'other'"
+    );
+    on(&replica, &follow_by_file).await;
+    replicated(&replica, &other).await;
+    is_idle(&replica).await;
+
+    let first = source.caught_up().await;
+    let is_later = |sample: &Sample| sample.applied > first.leader;
+    let sample = source.sample("a new heartbeat", is_later).await;
+    assert!(!sample.unproven, "{sample:?}");
+}
+
 #[tokio::test]
 async fn a_replica_that_is_ahead_of_a_commit_is_current() {
     let (primary, replica) = pair().await;
