@@ -2,6 +2,7 @@
 
 use health_checks::distributed::{KeyValueCheck, PubSubCheck};
 use health_core::Registration;
+use health_redis::DatabaseRole::Primary;
 use health_redis::lag::RedisPrimary;
 use health_redis::{ConnectionSource, RedisCheck, RedisKeyValue, RedisPubSub, Tls};
 use health_testkit::assertions::{assert_run_unhealthy, wait_for_cleanup};
@@ -65,11 +66,11 @@ async fn insecure_accepts_any_certificate() {
 #[tokio::test]
 async fn a_login_and_the_commands_may_take_longer_than_a_run() {
     let server = start(Files::new(&Authority::new(), "localhost"), "no");
-    recovers_on_a_slow_link(&server, 2, |port| {
-        let url = format!("rediss://127.0.0.1:{port}#insecure");
-        RedisCheck::connect(&url).unwrap().into()
-    })
-    .await;
+    let check = |port| RedisCheck::connect(&format!("rediss://127.0.0.1:{port}#insecure")).unwrap();
+    tokio::join!(
+        recovers_on_a_slow_link(&server, 2, |port| check(port).into()),
+        recovers_on_a_slow_link(&server, 2, |port| check(port).expect_role(Primary).into()),
+    );
 }
 
 #[tokio::test]
