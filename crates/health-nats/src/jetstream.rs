@@ -6,20 +6,28 @@ use async_nats::{Client, Request, RequestErrorKind};
 use health_checks::server::{ErrorKind, ServerError, Stage, within};
 use serde_json::Value;
 
-/// Requests the account's information at `subject`.
+use crate::connection::ConnectionSource;
+
+/// Requests the account's information at `subject`. After a failure, a dedicated client may reach
+/// another server.
 pub(crate) async fn check(
-    client: &Client,
+    source: &ConnectionSource,
     subject: &str,
     deadline: Instant,
 ) -> Result<(), ServerError> {
-    // Unlike the client's shared inbox, a new inbox leaves nothing behind after a timeout.
-    let request = Request::new().inbox(client.new_inbox()).timeout(None);
-    let response = client.send_request(subject.to_owned(), request);
+    // A call that times out closes its client, unless a slow login has left it too little time.
+    let call = source.call(async |connection| Ok(request(&connection.client, subject).await));
     // Until a cluster notices that its leader is lost, no server responds.
-    let response = within(deadline, Stage::Answer, response).await;
+    let response = within(deadline, Stage::Answer, call).await;
     let response = response
         .map_err(|error| error.quoting(format!("no response from JetStream to {subject}")))?;
-    match response {
+    response?.inspect_err(|_| source.disconnect())
+}
+
+async fn request(client: &Client, subject: &str) -> Result<(), ServerError> {
+    // Unlike the client's shared inbox, a new inbox leaves nothing behind after a timeout.
+    let request = Request::new().inbox(client.new_inbox()).timeout(None);
+    match client.send_request(subject.to_owned(), request).await {
         Ok(response) => judge(&response.payload),
         Err(error) if error.kind() == RequestErrorKind::NoResponders => {
             let error = ServerError::new(ErrorKind::Specific("has no JetStream"));

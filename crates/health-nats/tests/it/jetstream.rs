@@ -7,6 +7,7 @@ use health_core::{CheckExt, CheckState, model::Cause};
 use health_nats::NatsCheck;
 use health_testkit::assertions::assert_unhealthy;
 use health_testkit::harness::{Monitored, result};
+use health_testkit::outage::recovers_on_a_slow_link;
 use health_testkit::proxy::Proxy;
 use health_testkit::server::{Server, free_port};
 use health_testkit::tls::passes;
@@ -15,6 +16,17 @@ use crate::{start, url};
 
 fn check(server: &Server) -> NatsCheck {
     NatsCheck::connect(&url(server)).unwrap().expect_jetstream()
+}
+
+fn start_with_jetstream() -> Server {
+    Server::start(|directory, port| {
+        let mut command = Command::new("nats-server");
+        command
+            .args(["--addr", "127.0.0.1", "--port", &port.to_string()])
+            .args(["--jetstream", "--store_dir"])
+            .arg(directory);
+        command
+    })
 }
 
 fn member(own: u16, peer: u16) -> Server {
@@ -66,14 +78,7 @@ async fn jetstream_is_unhealthy_until_it_has_a_leader() {
 #[tokio::test]
 async fn the_run_after_a_failure_of_jetstream_may_reach_another_server() {
     let without = start(&[]);
-    let with = Server::start(|directory, port| {
-        let mut command = Command::new("nats-server");
-        command
-            .args(["--addr", "127.0.0.1", "--port", &port.to_string()])
-            .args(["--jetstream", "--store_dir"])
-            .arg(directory);
-        command
-    });
+    let with = start_with_jetstream();
     let (balancer, port) = Proxy::start(without.port, Duration::ZERO);
     let check = NatsCheck::connect(&format!("nats://127.0.0.1:{port}")).unwrap();
     let check = check.expect_jetstream().interval(Duration::from_hours(1));
@@ -89,6 +94,16 @@ async fn the_run_after_a_failure_of_jetstream_may_reach_another_server() {
         .run_until("JetStream", CheckState::is_healthy)
         .await;
     monitored.stop().await;
+}
+
+#[tokio::test]
+async fn a_login_and_the_requests_may_take_longer_than_a_run() {
+    let server = start_with_jetstream();
+    recovers_on_a_slow_link(&server, 2, |port| {
+        let check = NatsCheck::connect(&format!("nats://127.0.0.1:{port}")).unwrap();
+        check.expect_jetstream().into()
+    })
+    .await;
 }
 
 fn configured(settings: String) -> Server {
