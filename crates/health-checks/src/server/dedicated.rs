@@ -103,9 +103,9 @@ impl<C: Send + 'static> Dedicated<C> {
                 login.map_err(ServerError::of_login)?
             };
 
-            let sent = clock::instant();
+            let issued = clock::instant();
             let mut connection = guard_on_success(connection, |connection| {
-                self.keep_within_grace(connection, sent);
+                self.keep_within_grace(connection, issued);
             });
             let result = until(deadline, Stage::Query, send(&mut connection)).await?;
             let connection = ScopeGuard::into_inner(connection);
@@ -168,8 +168,8 @@ impl<C: Send + 'static> Dedicated<C> {
     }
 
     /// Keeps a connection whose request was cancelled, unless the request has used up the grace.
-    fn keep_within_grace(&self, connection: C, sent: Instant) {
-        let waited = clock::instant().saturating_duration_since(sent);
+    fn keep_within_grace(&self, connection: C, issued: Instant) {
+        let waited = clock::instant().saturating_duration_since(issued);
         let mut idle = lock(&self.idle);
         idle.grace = idle.grace.saturating_sub(waited);
         let is_kept = !idle.grace.is_zero();
