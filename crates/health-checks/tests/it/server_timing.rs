@@ -230,6 +230,17 @@ async fn a_server_that_keeps_responding_after_a_hang_gets_the_whole_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_shorter_run_after_a_hang_does_not_count_if_the_server_keeps_responding() {
+    let node = Node::start(Up(1), Duration::ZERO, |check| check).await;
+    node.fail_once(Silent).await;
+
+    // The shorter run takes 2.85 s, and each of the next two 4.75 s.
+    node.assert_stays_ready(Slow(100, 1_200), ms(12_200)).await;
+    let time = node.time_until(Slow(100, 1_200), |node| !node.is_ready());
+    assert!(time.await <= ms(300));
+}
+
+#[tokio::test(start_paused = true)]
 async fn responses_do_not_excuse_a_server_that_never_completes_a_run() {
     let node = Node::start(Up(1), ms(95), |check| check).await;
 

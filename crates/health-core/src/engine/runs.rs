@@ -80,9 +80,10 @@ impl Engine {
         };
         if !run.is_abandoned {
             let streak = entry.schedule.streak;
-            if result.outcome.status == Status::Unhealthy
-                && streak.is_confirmed_by(&entry.spec, ended)
-            {
+            let has_failed = result.outcome.status == Status::Unhealthy;
+            if has_failed && streak.has_cut_short(&entry.spec, ended) {
+                entry.hysteresis.excuse_next_failure();
+            } else if has_failed && streak.is_confirmed_by(&entry.spec, ended) {
                 entry.hysteresis.skip_to_last_failure(entry.spec.thresholds);
             }
             self.record(key, result, Some(now.mono.since(run.began)), None, now);

@@ -6,7 +6,7 @@
 //! follows at once, and counts as both remaining failures if it hangs too.
 //!
 //! A run that times out while the server keeps responding has not hung. It counts as one failure,
-//! and the next run gets the whole timeout.
+//! unless it was the shorter run, and the next run gets the whole timeout.
 
 use std::time::Duration;
 
@@ -67,6 +67,13 @@ impl FailureStreak {
         usual.clamp(shortest, spec.timeout)
     }
 
+    /// Whether `run` was a shorter one, and timed out while the server kept responding. It then
+    /// does not count as a failure.
+    pub(super) fn has_cut_short(self, spec: &Spec, run: EndedRun) -> bool {
+        let has_timed_out = run.silence.is_some() && run.latency() >= spec.timeout / 2;
+        self.timeout(spec) < spec.timeout && has_timed_out && !run.has_hung(spec)
+    }
+
     /// Whether a failed `run` reaches the threshold. A run that has hung for the time of the
     /// remaining ones does, unless it is the first failure.
     pub(super) fn is_confirmed_by(self, spec: &Spec, run: EndedRun) -> bool {
@@ -94,7 +101,9 @@ impl FailureStreak {
             return None;
         };
 
-        self.failures = self.failures.saturating_add(1);
+        if !self.has_cut_short(spec, run) {
+            self.failures = self.failures.saturating_add(1);
+        }
         let since = self
             .since
             .unwrap_or_else(|| self.start_of_outage(spec, run));

@@ -90,6 +90,13 @@ impl Hysteresis {
         }
     }
 
+    /// Keeps the next unhealthy result from lengthening a streak of worse ones.
+    pub(crate) fn excuse_next_failure(&mut self) {
+        if let Some(streak) = self.streak.as_mut().filter(|streak| streak.worse) {
+            streak.length = streak.length.saturating_sub(1);
+        }
+    }
+
     /// The first result applies at once. Then: `down` consecutive results worse
     /// than the status lower it to the mildest of them, `up`
     /// consecutive better ones raise it to the worst of them.
