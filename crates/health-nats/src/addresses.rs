@@ -7,14 +7,10 @@ use std::time::Duration;
 
 use async_nats::{ConnectOptions, ServerAddr};
 use futures_util::future::{Either, select};
-use health_checks::server::{ServerError, connect_to_any};
-use health_core::integration::catch_panic;
-use tokio::sync::Mutex;
-use tokio::task::JoinSet;
+use health_checks::server::{Logins, ServerError, connect_to_any};
 use tokio::time::sleep;
 
 use crate::connection::{Connection, is_connected};
-use crate::error::client_error;
 
 type Login = Result<Connection, ServerError>;
 
@@ -49,11 +45,18 @@ where
 
 /// Connects with the service's options, and leaves the addresses to the client. Setting
 /// `tls_server_name` would replace the service's, or turn TLS on, and the options are private.
-#[derive(Default)]
 pub(crate) struct NameConnector {
     /// The attempt with the service's own timeout. A silent address and a slow login can take
     /// longer than a run, so the attempt continues if its caller is dropped.
-    first_attempt: Mutex<JoinSet<Login>>,
+    first_attempt: Logins<Connection>,
+}
+
+impl Default for NameConnector {
+    fn default() -> Self {
+        // The client's timeout ends the attempt.
+        let first_attempt = Logins::new(Duration::MAX);
+        Self { first_attempt }
+    }
 }
 
 impl NameConnector {
@@ -74,8 +77,13 @@ impl NameConnector {
             return login.await;
         }
 
-        let mut task = self.first_attempt.lock().await;
-        let first = Box::pin(resume_or_start(&mut task, login));
+        let first = Box::pin(async {
+            match self.first_attempt.resume().await {
+                Some(Ok(connection)) if is_connected(&connection.client) => Ok(connection),
+                // The server may have recovered since an earlier error.
+                _ => self.first_attempt.start(login).await,
+            }
+        });
         let further = pin!(async {
             sleep(HEAD_START).await;
             connect_to_any(&SHORT_TIMEOUTS, |&timeout| {
@@ -83,44 +91,59 @@ impl NameConnector {
             })
             .await
         });
-        let result = match select(first, further).await {
+        // `first` is polled last, so that the timeouts of the others do not count as responses.
+        let result = match select(further, first).await {
             // The first address may only be slow.
-            Either::Right((Err(error), first)) if !error.kind().is_permanent() => first.await,
+            Either::Left((Err(error), first)) if !error.kind().is_permanent() => first.await,
             Either::Left((result, _)) | Either::Right((result, _)) => result,
         };
 
         // This ends the first attempt if another has decided.
-        *task = JoinSet::new();
+        self.abandon();
         result
     }
 
     /// Ends a first attempt that no call awaits, or closes the connection that it has opened.
     pub(crate) fn abandon(&self) {
-        if let Ok(mut task) = self.first_attempt.try_lock() {
-            *task = JoinSet::new();
-        }
+        self.first_attempt.abandon();
     }
 }
 
-/// Returns the connection that an earlier call's `task` opens, or else runs `login` as that task.
-/// An earlier error is ignored, because the server may have recovered since.
-async fn resume_or_start(
-    task: &mut JoinSet<Login>,
-    login: impl Future<Output = Login> + Send + 'static,
-) -> Login {
-    if let Some(Ok(Ok(connection))) = task.join_next().await
-        && is_connected(&connection.client)
-    {
-        return Ok(connection);
-    }
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
 
-    let failed = || client_error("the login did not finish");
-    task.spawn(async move {
-        let result = catch_panic(|| login).await;
-        result.map_err(|panic| failed().with_error(panic))?
-    });
-    match task.join_next().await {
-        Some(Ok(result)) => result,
-        _ => Err(failed()),
+    use health_checks::server::{ErrorKind, on_response};
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_responses_to_the_first_attempt_count() {
+        let server = "nats://broker".parse().unwrap();
+        let addresses = ["[::1]:1", "127.0.0.1:1"].map(|address| address.parse().unwrap());
+        for expected in [0, 2] {
+            let is_first = AtomicBool::new(true);
+            let connect = |_, _| {
+                let is_first = is_first.swap(false, Ordering::Relaxed);
+                async move {
+                    for _ in 0..if is_first { expected } else { 3 } {
+                        sleep(Duration::from_millis(700)).await;
+                    }
+                    if is_first {
+                        std::future::pending::<()>().await;
+                    }
+                    Err(ServerError::new(ErrorKind::Unreachable))
+                }
+            };
+
+            let connector = NameConnector::default();
+            let login = connector.connect(&server, &addresses, ConnectOptions::new(), connect);
+            let login = pin!(login);
+            let mut responses = 0;
+            let watched = on_response(login, || responses += 1);
+            assert!(timeout(Duration::from_secs(5), watched).await.is_err());
+            assert_eq!(responses, expected);
+        }
     }
 }

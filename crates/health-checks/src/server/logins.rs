@@ -5,6 +5,7 @@
 
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -15,13 +16,12 @@ use scopeguard::{ScopeGuard, guard};
 use tokio::task::JoinSet;
 
 use super::error::{ErrorKind, ServerError};
-use super::responses::on_response;
+use super::responses::{count_as_response, on_response};
 use crate::clock;
 
 /// Runs logins, and keeps the last one whose call was cancelled. Dropping it aborts that login.
 #[derive(Debug)]
-pub(super) struct Logins<C> {
-    /// The least time for which a login may be silent before a later call starts over.
+pub struct Logins<C> {
     patience: Duration,
     unclaimed: Mutex<Option<Login<C>>>,
 }
@@ -37,11 +37,14 @@ struct Login<C> {
 #[derive(Debug)]
 struct Responses {
     last: Mutex<Instant>,
+    is_new: AtomicBool,
     caller: AtomicWaker,
 }
 
 impl<C: Send + 'static> Logins<C> {
-    pub(super) fn new(patience: Duration) -> Self {
+    /// A later call starts over once a login has been silent for `patience`, and for as long as it
+    /// ran before.
+    pub fn new(patience: Duration) -> Self {
         Self {
             patience,
             unclaimed: Mutex::new(None),
@@ -52,7 +55,7 @@ impl<C: Send + 'static> Logins<C> {
     ///
     /// Only a [refusal](ServerError::is_refusal) is returned as an error, because any other may be
     /// out of date.
-    pub(super) async fn resume(&self) -> Option<Result<C, ServerError>> {
+    pub async fn resume(&self) -> Option<Result<C, ServerError>> {
         let mut login = lock(&self.unclaimed).take()?;
         let result = if login.hangs(self.patience) {
             login.finish().now_or_never()?
@@ -66,7 +69,11 @@ impl<C: Send + 'static> Logins<C> {
     }
 
     /// Runs `connect` in a task. Cancel safe: [`resume`](Self::resume) awaits that task.
-    pub(super) async fn start(
+    ///
+    /// # Errors
+    ///
+    /// `connect` fails or panics.
+    pub async fn start(
         &self,
         connect: impl Future<Output = Result<C, ServerError>> + Send + 'static,
     ) -> Result<C, ServerError> {
@@ -74,7 +81,7 @@ impl<C: Send + 'static> Logins<C> {
     }
 
     /// Aborts the login of a cancelled call, or closes the connection that it has opened.
-    pub(super) fn abandon(&self) {
+    pub fn abandon(&self) {
         let _login = lock(&self.unclaimed).take();
     }
 
@@ -91,6 +98,7 @@ impl<C: Send + 'static> Login<C> {
         let started = clock::instant();
         let responses = Arc::new(Responses {
             last: Mutex::new(started),
+            is_new: AtomicBool::new(false),
             caller: AtomicWaker::new(),
         });
 
@@ -101,6 +109,7 @@ impl<C: Send + 'static> Login<C> {
             let login = pin!(catch_panic(|| connect));
             let result = on_response(login, || {
                 *lock(&seen.last) = clock::instant();
+                seen.is_new.store(true, Ordering::Release);
                 seen.caller.wake();
             });
             result.await.map_err(ServerError::panicked)?
@@ -112,18 +121,20 @@ impl<C: Send + 'static> Login<C> {
         }
     }
 
-    /// Whether the login has been silent for `patience`, and for as long as it ran before.
     fn hangs(&self, patience: Duration) -> bool {
         let last = *lock(&self.responses.last);
         let silence = clock::instant().saturating_duration_since(last);
         silence >= patience.max(last.saturating_duration_since(self.started))
     }
 
-    /// Awaits the task, and is woken by each response that it gets.
+    /// Awaits the task, and is woken by each response that it gets. No other wake counts as one.
     async fn finish(&mut self) -> Result<C, ServerError> {
         let joined = poll_fn(|cx| {
             self.responses.caller.register(cx.waker());
-            self.task.poll_join_next(cx)
+            let poll = self.task.poll_join_next(cx);
+            let is_new = self.responses.is_new.swap(false, Ordering::Acquire);
+            count_as_response(is_new || poll.is_ready());
+            poll
         });
         match joined.await {
             Some(Ok(result)) => result,
