@@ -23,6 +23,9 @@ use super::transactions::Gtids;
 use crate::connection::ConnectionSource;
 use crate::replication::Channel;
 
+const OWN_WRITES: &str = "it may skip transactions, because it follows by current_pos, and is writable in \
+    the GTID domain of its primary; give them distinct values of gtid_domain_id, or use slave_pos";
+
 /// A lag source that measures one replica with a heartbeat: a timestamp that is written to a table
 /// on the primary, and replicated with everything else.
 ///
@@ -43,7 +46,9 @@ use crate::replication::Channel;
 ///
 /// A replica that follows by GTID skips transactions after a reset of the primary's binary log, and
 /// then applies later heartbeats. If the source has seen the reset, it routes no read to the replica
-/// until that is rebuilt, like [`MysqlReplica::primary`](super::MysqlReplica::primary).
+/// until that is rebuilt, like [`MysqlReplica::primary`](super::MysqlReplica::primary). Nor does it
+/// route to one of two writable MariaDB servers that follow each other by `current_pos` in one
+/// domain, because such a server skips transactions when it reconnects.
 ///
 /// In a cascade, the primary is the server at the top. Without access to the primary, use
 /// [`MysqlReplica::heartbeat`](super::MysqlReplica::heartbeat).
@@ -197,25 +202,30 @@ impl MysqlHeartbeat {
         )))
     }
 
-    /// Whether the replica may lack writes from before its heartbeat.
-    async fn may_have_skipped(
+    /// Why the replica may lack writes from before its heartbeat.
+    async fn doubt(
         &self,
         replica: &Server,
         channel: Option<&Channel>,
         primary: &Server,
-    ) -> Result<bool, SourceError> {
+    ) -> Result<Option<&'static str>, SourceError> {
         let by_gtid = channel.filter(|channel| channel.received_gtids.is_some());
         let Some(channel) = by_gtid.filter(|_| primary.has_binlog) else {
-            return Ok(false);
+            return Ok(None);
         };
+        if channel.uses_current_pos && replica.shares_domain_with(primary) {
+            return Ok(Some(OWN_WRITES));
+        }
+
         let Some(applied) = Gtids::query(&self.replica, replica).await? else {
-            return Ok(false);
+            return Ok(None);
         };
         let written = Gtids::query(&self.primary.source, primary);
         let Some(written) = query_leader(&self.name, written).await? else {
-            return Ok(false);
+            return Ok(None);
         };
-        may_have_skipped(&self.reset, &self.replica, channel, &applied, &written).await
+        let skipped = may_have_skipped(&self.reset, &self.replica, channel, &applied, &written);
+        Ok(skipped.await?.then_some(SKIPPED))
     }
 
     /// Returns the heartbeat that follows `last`, and writes it if the primary `is_followed`.
@@ -346,7 +356,7 @@ impl LagSource for MysqlHeartbeat {
             .iter()
             .min_by_key(|channel| (channel.primary_id != primary.id, channel.runs()));
         let applied = self.table.read(&self.replica, primary.id).await?;
-        let may_have_skipped = self.may_have_skipped(&replica, channel, &primary).await?;
+        let doubt = self.doubt(&replica, channel, &primary).await?;
 
         let link = Link::new(channel, primary.id);
         let can_write = self.writes && primary.is_writable;
@@ -365,13 +375,13 @@ impl LagSource for MysqlHeartbeat {
         let complete_until =
             applied.and_then(|heartbeat| lock(&self.age).complete_until(heartbeat));
         let age = complete_until.map(|instant| server::now().saturating_duration_since(instant));
-        let age = age.filter(|_| !may_have_skipped);
+        let age = age.filter(|_| doubt.is_none());
         let sample = seen.sample(applied, reports_distance);
         let sample = sample.map(|sample| {
             sample
                 .reported_lag(sample.reported_lag.max(reported))
                 .possible_lag(age.unwrap_or(Duration::MAX))
-                .unproven(may_have_skipped)
+                .unproven(doubt.is_some())
         });
 
         let mut reading = match channel {
@@ -379,9 +389,7 @@ impl LagSource for MysqlHeartbeat {
             None => FollowerReading::new(&self.name, sample),
         };
         // The cause of a lag is more urgent.
-        reading.remark = reading
-            .remark
-            .or(may_have_skipped.then(|| SKIPPED.to_owned()));
+        reading.remark = reading.remark.or(doubt.map(str::to_owned));
         Ok(Readings::new().follower(reading).leader(newest, primary.id))
     }
 }

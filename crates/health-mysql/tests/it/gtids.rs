@@ -432,13 +432,22 @@ async fn a_heartbeat_does_not_prove_a_replica_that_skips_writes_after_a_reset() 
     source.sample("a proof", is_proven).await;
 }
 
+/// Two writable MariaDB servers in one domain. The second follows by `slave_pos`.
+async fn ring() -> (Server, Server) {
+    let (primary, replica) = pair().await;
+    replicated(&replica, &primary).await;
+    let repoint = "STOP SLAVE; CHANGE MASTER TO master_use_gtid=slave_pos; START SLAVE";
+    on(&replica, repoint).await;
+    follow(&primary, &replica, "").await;
+    streams(&primary).await;
+    (primary, replica)
+}
+
 /// The primary's own transactions return to it, and a reset keeps them in `gtid_slave_pos`.
 #[tokio::test]
 async fn on_mariadb_a_ring_does_not_hide_a_reset() {
     for shares_domain in [false, true] {
-        let (primary, replica) = pair().await;
-        follow(&primary, &replica, "").await;
-        streams(&primary).await;
+        let (primary, replica) = ring().await;
         write(&primary, 20).await;
         let beating = Polled::new("r", heartbeat(&replica, &primary).enable_writes());
         let mut sources = vec![beating];
@@ -468,6 +477,23 @@ async fn on_mariadb_a_ring_does_not_hide_a_reset() {
             source.remarked("was reset").await;
         }
     }
+}
+
+#[tokio::test]
+async fn on_mariadb_a_heartbeat_does_not_prove_a_writer_that_follows_by_current_pos() {
+    let (primary, replica) = ring().await;
+    let source = Polled::new("r", heartbeat(&replica, &primary).enable_writes());
+    assert_caught_up(&source).await;
+
+    let repoint = "STOP SLAVE; CHANGE MASTER TO master_use_gtid=current_pos; START SLAVE";
+    on(&replica, repoint).await;
+    source.remarked("current_pos").await;
+    let is_level = |sample: &Sample| sample.behind() == 0 && !sample.stopped;
+    let sample = source.sample("a new heartbeat", is_level).await;
+    assert!(sample.unproven, "{sample:?}");
+
+    on(&replica, "SET GLOBAL read_only = 1").await;
+    assert_caught_up(&source).await;
 }
 
 #[tokio::test]
