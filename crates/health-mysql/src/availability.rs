@@ -8,14 +8,12 @@ use health_checks::server::{ErrorKind, ServerError};
 use crate::connection::{ConnectionSource, TextRow, is_off};
 
 /// Unlike `SELECT @@name`, `SHOW` omits the variables that a server does not have.
-const QUERIES: [&str; 2] = [
-    "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_on', 'wsrep_provider', \
+const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_on', 'wsrep_provider', \
      'wsrep_reject_queries', 'offline_mode', 'read_only', 'tx_read_only', 'transaction_read_only', \
-     'innodb_read_only', 'group_replication_group_name') OR Variable_name LIKE 'rpl_semi_sync%'",
-    "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_ready', 'wsrep_cluster_status', \
+     'innodb_read_only', 'group_replication_group_name') OR Variable_name LIKE 'rpl_semi_sync%'";
+const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_ready', 'wsrep_cluster_status', \
      'wsrep_flow_control_active', 'wsrep_last_committed', 'Threads_connected') \
-     OR Variable_name LIKE 'Rpl_semi_sync%'",
-];
+     OR Variable_name LIKE 'Rpl_semi_sync%'";
 const GROUP: &str = "SELECT COUNT(*) AS group_size, \
     SUM(MEMBER_STATE = 'UNREACHABLE') AS group_unreachable, \
     MAX(IF(MEMBER_ID IN (@@server_uuid, ''), MEMBER_STATE, '')) AS group_state \
@@ -31,21 +29,17 @@ const FLOW_CONTROL: &str = "Galera flow control pauses commits";
 pub(crate) struct Variables(HashMap<String, String>);
 
 impl Variables {
+    /// Each query is a round trip, so the status is queried only if something depends on it.
     pub(crate) async fn query(
         source: &ConnectionSource,
+        counts_connections: bool,
         deadline: Instant,
     ) -> Result<Self, ServerError> {
         let mut variables = Self::default();
-        for sql in QUERIES {
-            for row in optional_rows(source, sql, deadline).await? {
-                // MySQL 8.0.26 renamed the variables of semi-synchronous replication.
-                let name: String = row.value(0).unwrap_or_default();
-                let name = name
-                    .to_ascii_lowercase()
-                    .replace("_master_", "_source_")
-                    .replace("_slave", "_replica");
-                variables.0.insert(name, row.value(1).unwrap_or_default());
-            }
+        variables.add(&optional_rows(source, VARIABLES, deadline).await?);
+        let has_semi_sync = variables.is_on("rpl_semi_sync_source_enabled");
+        if counts_connections || has_semi_sync || variables.has_galera() {
+            variables.add(&optional_rows(source, STATUS, deadline).await?);
         }
         if !variables.text("group_replication_group_name").is_empty() {
             for row in optional_rows(source, GROUP, deadline).await? {
@@ -57,6 +51,18 @@ impl Variables {
             }
         }
         Ok(variables)
+    }
+
+    fn add(&mut self, rows: &[TextRow]) {
+        for row in rows {
+            // MySQL 8.0.26 renamed the variables of semi-synchronous replication.
+            let name: String = row.value(0).unwrap_or_default();
+            let name = name
+                .to_ascii_lowercase()
+                .replace("_master_", "_source_")
+                .replace("_slave", "_replica");
+            self.0.insert(name, row.value(1).unwrap_or_default());
+        }
     }
 
     /// Why the server cannot serve.

@@ -66,17 +66,13 @@ pub async fn full_pools_survive_rejected_logins<T>(
 }
 
 /// Asserts that the check which `connect` creates for a port passes on a slow link, although a run
-/// has time for this many `queries`, but not for a login too. When the link loses the data of the
+/// has time for two queries, but not for a login too. When the link loses the data of the
 /// connections that are open, the check fails, and recovers on a new one.
-pub async fn recovers_on_a_slow_link(
-    server: &Server,
-    queries: u8,
-    connect: impl Fn(u16) -> Registration,
-) {
-    let run = async |spare_round_trips: f64| {
+pub async fn recovers_on_a_slow_link(server: &Server, connect: impl Fn(u16) -> Registration) {
+    let run = async |round_trips: f64| {
         let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
         proxy.delay_responses(ROUND_TRIP);
-        let timeout = ROUND_TRIP.mul_f64(f64::from(queries) + spare_round_trips);
+        let timeout = ROUND_TRIP.mul_f64(round_trips);
         let check = Monitored::start(connect(port).timeout(timeout).thresholds(1, 1));
         check.run_until("a login", CheckState::is_healthy).await;
 
@@ -86,7 +82,7 @@ pub async fn recovers_on_a_slow_link(
         check.stop().await;
     };
     // The first run ends during the login, or during a query.
-    join_all([0.8, 1.8, 2.8].map(run)).await;
+    join_all([2.8, 3.8, 4.8].map(run)).await;
 }
 
 /// Starts the checks as critical ones, and waits until their pools have served them.

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use health_core::{CheckExt, CheckState};
-use health_mysql::{ConnectionSource, MysqlCheck, Query};
+use health_mysql::{ConnectionSource, DatabaseRole, MysqlCheck, Query};
 use health_testkit::assertions::assert_failed_with;
 use health_testkit::harness::{Monitored, pass};
 use health_testkit::mysql::{end, start};
@@ -42,7 +42,7 @@ async fn slow_down(
 async fn a_slow_server_is_healthy_unless_it_misses_an_expectation() {
     let server = start().await;
 
-    // A server without TLS takes a second login, unless the check remembers the first.
+    // A server without TLS takes a second login, which ends after the first run.
     let (_proxy, port) = Proxy::start(server.port, Duration::from_secs(1));
     let dedicated = Monitored::start(connect(port).timeout(Duration::from_secs(2)));
     dedicated.run_until("a login", CheckState::is_healthy).await;
@@ -53,7 +53,18 @@ async fn a_slow_server_is_healthy_unless_it_misses_an_expectation() {
     assert!(state.is_healthy(), "{state:?}");
     plain.stop().await;
 
-    let writable = slow_down(&server, MysqlCheck::expect_writable, 17).await;
+    // Three responses fit into a run, and four do not.
+    let primary = slow_down(
+        &server,
+        |check| check.expect_role(DatabaseRole::Primary),
+        24,
+    )
+    .await;
+    let state = primary.run_now().await;
+    assert!(state.is_healthy(), "{state:?}");
+    primary.stop().await;
+
+    let writable = slow_down(&server, MysqlCheck::expect_writable, 24).await;
     on(&server, "SET GLOBAL read_only = 1").await;
     assert_failed_with(&*writable.run_now().await, "read_only is on");
     writable.stop().await;

@@ -195,7 +195,7 @@ async fn a_login_and_the_queries_may_take_longer_than_a_run() {
     let plain = mysql::start_without_tls();
     let recovers = async |server: &Server| {
         mysql::create_users(server.port).await;
-        recovers_on_a_slow_link(server, 3, |port| {
+        recovers_on_a_slow_link(server, |port| {
             let url = mysql::address("app", port);
             MysqlCheck::connect(&url).unwrap().into()
         })

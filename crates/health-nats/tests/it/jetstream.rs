@@ -99,7 +99,7 @@ async fn the_run_after_a_failure_of_jetstream_may_reach_another_server() {
 #[tokio::test]
 async fn a_login_and_the_requests_may_take_longer_than_a_run() {
     let server = start_with_jetstream();
-    recovers_on_a_slow_link(&server, 2, |port| {
+    recovers_on_a_slow_link(&server, |port| {
         let check = NatsCheck::connect(&format!("nats://127.0.0.1:{port}")).unwrap();
         check.expect_jetstream().into()
     })

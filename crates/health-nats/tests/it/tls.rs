@@ -92,7 +92,7 @@ async fn a_login_and_the_echo_may_take_longer_than_a_run() {
     let files = Files::new(&Authority::new(), "localhost");
     let options = ConnectOptions::new().add_root_certificates((&files.root).into());
     let server = start(files, false);
-    recovers_on_a_slow_link(&server, 2, |port| {
+    recovers_on_a_slow_link(&server, |port| {
         let url = format!("tls://localhost:{port}");
         NatsCheck::new(ConnectionSource::connect_with(&url, options.clone()).unwrap()).into()
     })

@@ -141,7 +141,7 @@ async fn a_silent_address_of_a_name_is_skipped() {
 #[tokio::test]
 async fn a_login_and_the_query_may_take_longer_than_a_run() {
     let server = postgres::start().await;
-    recovers_on_a_slow_link(&server, 2, |port| {
+    recovers_on_a_slow_link(&server, |port| {
         let url = format!("{}?sslmode=disable", address("app", port));
         PostgresCheck::connect(&url).unwrap().into()
     })

@@ -68,8 +68,8 @@ async fn a_login_and_the_commands_may_take_longer_than_a_run() {
     let server = start(Files::new(&Authority::new(), "localhost"), "no");
     let check = |port| RedisCheck::connect(&format!("rediss://127.0.0.1:{port}#insecure")).unwrap();
     tokio::join!(
-        recovers_on_a_slow_link(&server, 2, |port| check(port).into()),
-        recovers_on_a_slow_link(&server, 2, |port| check(port).expect_role(Primary).into()),
+        recovers_on_a_slow_link(&server, |port| check(port).into()),
+        recovers_on_a_slow_link(&server, |port| check(port).expect_role(Primary).into()),
     );
 }
 
