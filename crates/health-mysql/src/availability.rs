@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Instant;
 
-use health_checks::server::{ErrorKind, ServerError};
+use health_checks::server::{ErrorKind, Expectations, ServerError};
 
 use crate::connection::{ConnectionSource, TextRow, is_off};
 
@@ -32,13 +32,14 @@ impl Variables {
     /// Each query is a round trip, so the status is queried only if something depends on it.
     pub(crate) async fn query(
         source: &ConnectionSource,
-        counts_connections: bool,
+        expectations: Expectations,
         deadline: Instant,
     ) -> Result<Self, ServerError> {
         let mut variables = Self::default();
         variables.add(&optional_rows(source, VARIABLES, deadline).await?);
-        let has_semi_sync = variables.is_on("rpl_semi_sync_source_enabled");
-        if counts_connections || has_semi_sync || variables.has_galera() {
+        let watches_semi_sync =
+            expectations.writable && variables.is_on("rpl_semi_sync_source_enabled");
+        if expectations.connections.is_some() || watches_semi_sync || variables.has_galera() {
             variables.add(&optional_rows(source, STATUS, deadline).await?);
         }
         if !variables.text("group_replication_group_name").is_empty() {
@@ -195,10 +196,14 @@ pub(crate) async fn optional_rows(
     sql: &str,
     deadline: Instant,
 ) -> Result<Vec<TextRow>, ServerError> {
-    let response = source.query(sql, deadline).await;
-    match response.as_ref().map_err(ServerError::kind) {
-        Err(ErrorKind::Permission | ErrorKind::Code(_) | ErrorKind::Other) => Ok(Vec::new()),
-        _ => Ok(response?.rows),
+    match source.query(sql, deadline).await {
+        Ok(response) => Ok(response.rows),
+        // The next query would repeat the login.
+        Err(error) if error.is_of_login() => Err(error),
+        Err(error) => match error.kind() {
+            ErrorKind::Permission | ErrorKind::Code(_) | ErrorKind::Other => Ok(Vec::new()),
+            _ => Err(error),
+        },
     }
 }
 

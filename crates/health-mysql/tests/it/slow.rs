@@ -8,7 +8,7 @@ use health_core::{CheckExt, CheckState};
 use health_mysql::{ConnectionSource, DatabaseRole, MysqlCheck, Query};
 use health_testkit::assertions::assert_failed_with;
 use health_testkit::harness::{Monitored, pass};
-use health_testkit::mysql::{end, start};
+use health_testkit::mysql::{admin, enable_semi_sync_on_primary, end, start};
 use health_testkit::proxy::Proxy;
 use health_testkit::server::Server;
 
@@ -53,7 +53,15 @@ async fn a_slow_server_is_healthy_unless_it_misses_an_expectation() {
     assert!(state.is_healthy(), "{state:?}");
     plain.stop().await;
 
-    // Three responses fit into a run, and four do not.
+    let writable = slow_down(&server, MysqlCheck::expect_writable, 24).await;
+    on(&server, "SET GLOBAL read_only = 1").await;
+    assert_failed_with(&*writable.run_now().await, "read_only is on");
+    writable.stop().await;
+    on(&server, "SET GLOBAL read_only = 0").await;
+
+    // Three responses fit into a run, and four do not. The role does not depend on the status of
+    // semi-synchronous replication.
+    enable_semi_sync_on_primary(&mut admin(server.port).await).await;
     let primary = slow_down(
         &server,
         |check| check.expect_role(DatabaseRole::Primary),
@@ -62,12 +70,8 @@ async fn a_slow_server_is_healthy_unless_it_misses_an_expectation() {
     .await;
     let state = primary.run_now().await;
     assert!(state.is_healthy(), "{state:?}");
+    assert!(!state.details().unwrap().contains_key("writable"));
     primary.stop().await;
-
-    let writable = slow_down(&server, MysqlCheck::expect_writable, 24).await;
-    on(&server, "SET GLOBAL read_only = 1").await;
-    assert_failed_with(&*writable.run_now().await, "read_only is on");
-    writable.stop().await;
 
     end(server);
 }
