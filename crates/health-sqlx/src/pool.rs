@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use health_checks::server::{
-    self, ErrorKind, Login, ServerError, SilentRetries, Stage, timed, with_connection, within,
+    self, ErrorKind, Login, ServerError, SilentRetries, Stage, acquire_within, timed,
+    with_connection, within,
 };
 use health_core::async_trait;
 
@@ -71,7 +72,7 @@ where
         parse: impl FnOnce(Vec<DB::Row>, f64) -> T,
         keep: impl FnOnce(&Result<T, ServerError>) -> bool,
     ) -> Result<T, ServerError> {
-        let connection = within(deadline, Stage::Pool, self.acquire()).await??;
+        let connection = acquire_within(deadline, Stage::Pool, self.acquire()).await??;
         let query = self.send(connection, sql, parse, keep);
         within(deadline, Stage::Query, query).await?
     }

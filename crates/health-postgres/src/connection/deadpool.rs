@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use deadpool::managed::Manager as _;
 use deadpool_postgres::{ClientWrapper, Object, Pool, PoolError, TimeoutType};
-use health_checks::server::{self, ErrorKind, Login, ServerError, Stage, with_connection, within};
+use health_checks::server::{
+    self, ErrorKind, Login, ServerError, Stage, acquire_within, with_connection, within,
+};
 use tokio_postgres::Client;
 
 use super::client::{server_error, simple_query};
@@ -21,12 +23,14 @@ impl From<Pool> for ConnectionSource {
 #[async_trait]
 impl Executor for Pool {
     async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
-        let connection = within(deadline, Stage::Connect, self.get()).await;
+        let connection = acquire_within(deadline, Stage::Connect, self.get()).await;
         let connection = connection.map_err(|error| {
             let pool = self.status();
-            let is_full = pool.size >= pool.max_size;
-            let stage = if is_full { Stage::Pool } else { Stage::Connect };
-            error.with_kind(ErrorKind::TimedOut(stage))
+            if pool.size >= pool.max_size {
+                error.with_kind(ErrorKind::TimedOut(Stage::Pool))
+            } else {
+                error
+            }
         })?;
         query_on(connection.map_err(pool_error)?, sql, target, deadline).await
     }
