@@ -37,8 +37,7 @@ impl Variables {
     ) -> Result<Self, ServerError> {
         let mut variables = Self::default();
         variables.add(&optional_rows(source, VARIABLES, deadline).await?);
-        let watches_semi_sync =
-            expectations.writable && variables.is_on("rpl_semi_sync_source_enabled");
+        let watches_semi_sync = expectations.writable && variables.has_semi_sync();
         if expectations.connections.is_some() || watches_semi_sync || variables.has_galera() {
             variables.add(&optional_rows(source, STATUS, deadline).await?);
         }
@@ -79,6 +78,10 @@ impl Variables {
         self.outage().is_none()
             && !self.has_galera()
             && self.text("group_replication_group_name").is_empty()
+    }
+
+    pub(crate) fn has_semi_sync(&self) -> bool {
+        self.is_on("rpl_semi_sync_source_enabled")
     }
 
     fn has_galera(&self) -> bool {
