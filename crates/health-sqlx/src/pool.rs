@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use health_checks::server::{
-    self, ErrorKind, Login, ServerError, SilentRetries, Stage, acquire_within, timed,
+    self, ErrorKind, Login, ServerError, SilentRetries, Stage, query_after_wait, timed,
     with_connection, within,
 };
 use health_core::async_trait;
@@ -65,30 +65,33 @@ where
     /// # Errors
     ///
     /// There is no connection, the query fails, or `deadline` passes.
-    pub async fn query_and_keep_if<T>(
+    pub async fn query_and_keep_if<T: Send + 'static>(
         &self,
         sql: &str,
         deadline: Instant,
-        parse: impl FnOnce(Vec<DB::Row>, f64) -> T,
-        keep: impl FnOnce(&Result<T, ServerError>) -> bool,
+        parse: impl FnOnce(Vec<DB::Row>, f64) -> T + Send + 'static,
+        keep: impl FnOnce(&Result<T, ServerError>) -> bool + Send + 'static,
     ) -> Result<T, ServerError> {
-        let connection = acquire_within(deadline, Stage::Pool, self.acquire()).await??;
-        let query = self.send(connection, sql, parse, keep);
-        within(deadline, Stage::Query, query).await?
+        let start = server::now();
+        let connection = within(deadline, Stage::Pool, self.acquire()).await??;
+
+        let send = Self::send(connection, sql.to_owned(), self.classify, parse, keep);
+        let query = async move |end| within(end, Stage::Query, send).await?;
+        query_after_wait(start, deadline, query).await
     }
 
     async fn send<T>(
-        &self,
         connection: PoolConnection<DB>,
-        sql: &str,
+        sql: String,
+        classify: Classify,
         parse: impl FnOnce(Vec<DB::Row>, f64) -> T,
         keep: impl FnOnce(&Result<T, ServerError>) -> bool,
     ) -> Result<T, ServerError> {
         let query = async |connection: &mut PoolConnection<DB>| {
-            let result = timed(connection.fetch_all(raw_sql(sql))).await;
+            let result = timed(connection.fetch_all(raw_sql(&sql))).await;
             match result {
                 Ok((rows, latency_ms)) => Ok(parse(rows, latency_ms)),
-                Err(error) => Err(server_error(error, self.classify)),
+                Err(error) => Err(server_error(error, classify)),
             }
         };
         with_connection(connection, close, query, keep).await

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use deadpool::managed::Manager as _;
 use deadpool_postgres::{ClientWrapper, Object, Pool, PoolError, TimeoutType};
 use health_checks::server::{
-    self, ErrorKind, Login, ServerError, Stage, acquire_within, with_connection, within,
+    self, ErrorKind, Login, ServerError, Stage, query_after_wait, with_connection, within,
 };
 use tokio_postgres::Client;
 
@@ -23,7 +23,8 @@ impl From<Pool> for ConnectionSource {
 #[async_trait]
 impl Executor for Pool {
     async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
-        let connection = acquire_within(deadline, Stage::Connect, self.get()).await;
+        let start = server::now();
+        let connection = within(deadline, Stage::Connect, self.get()).await;
         let connection = connection.map_err(|error| {
             let pool = self.status();
             if pool.size >= pool.max_size {
@@ -32,7 +33,11 @@ impl Executor for Pool {
                 error
             }
         })?;
-        query_on(connection.map_err(pool_error)?, sql, target, deadline).await
+        let connection = connection.map_err(pool_error)?;
+
+        let sql = sql.to_owned();
+        let query = async move |end| query_on(connection, &sql, target, end).await;
+        query_after_wait(start, deadline, query).await
     }
 
     fn pool(&self) -> Option<Arc<dyn server::Pool>> {

@@ -25,7 +25,7 @@ impl From<PgPool> for ConnectionSource {
 #[async_trait]
 impl Executor for Arc<SharedPool<Postgres>> {
     async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
-        self.query_and_keep_if(sql, deadline, result_set, |result| {
+        self.query_and_keep_if(sql, deadline, result_set, move |result| {
             !target.is_missed(result)
         })
         .await

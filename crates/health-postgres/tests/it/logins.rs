@@ -6,7 +6,7 @@ use health_core::{Check, CheckContext, Outcome, Status};
 use health_lag::LagSource as _;
 use health_postgres::PostgresCheck;
 use health_postgres::lag::{PostgresPrimary, write_position};
-use health_testkit::harness::{WAIT_LIMIT, eventually};
+use health_testkit::harness::{WAIT_LIMIT, eventually, pass};
 use health_testkit::postgres::{self, address};
 use health_testkit::proxy::Proxy;
 use health_testkit::server::free_port;
@@ -14,7 +14,7 @@ use rustix::process::Signal;
 use sqlx::postgres::{PgPool, PgPoolOptions};
 use tokio::time::{sleep, timeout};
 
-use crate::{run, start_without_password};
+use crate::{deadpool, run, start_without_password};
 
 /// A wait for this long fails the test, so a result shows that there was no such wait.
 const NEVER: Duration = Duration::from_secs(3_600);
@@ -116,6 +116,21 @@ async fn a_frozen_server_fails_a_full_pool_and_a_stopped_one_costs_one_wait() {
     let _ = timeout(SHORT, source.poll()).await;
     let error = timeout(WAIT_LIMIT, source.poll()).await.unwrap();
     assert!(error.unwrap_err().message().contains(REFUSED));
+}
+
+#[tokio::test]
+async fn a_login_that_ends_just_before_the_deadline_is_healthy() {
+    let server = start_without_password().await;
+    for check in [
+        PostgresCheck::new(pool_of_one(server.port)),
+        PostgresCheck::new(deadpool(&address("app", server.port), 1)),
+    ] {
+        // The clock jumps while the pool logs in. The deadline is at 950 s.
+        let cx = CheckContext::for_test(Duration::from_secs(1_000));
+        let (outcome, ()) = tokio::join!(check.check(&cx), pass(Duration::from_secs(905)));
+        assert_eq!(outcome.status(), Status::Healthy, "{outcome:?}");
+    }
+    postgres::end(server);
 }
 
 #[tokio::test]
