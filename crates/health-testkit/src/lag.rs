@@ -216,15 +216,14 @@ impl Polled {
         };
         loop {
             let reading = timeout(limit, self.reading()).await;
-            let sample = reading
-                .unwrap_or_else(|_| Err(SourceError::new(HANGS)))
-                .and_then(|reading| reading.sample);
+            let reading = reading.unwrap_or_else(|_| Err(SourceError::new(HANGS)));
+            let sample = reading.clone().and_then(|reading| reading.sample);
             if expected(&sample) {
                 return sample;
             }
             assert!(
                 begin.elapsed() < WAIT_LIMIT,
-                "timed out waiting for {what}: {sample:?}"
+                "timed out waiting for {what}: {reading:?}"
             );
             sleep(PAUSE).await;
         }
