@@ -259,10 +259,10 @@ fn start_with_files(
                 "--max-connections=10",
                 "--log-bin",
             ])
-            .args([
-                "--innodb-flush-log-at-trx-commit=0",
-                "--performance-schema=off",
-            ])
+            // Commits survive `Server::kill` without a sync. A MySQL replica that lost its position
+            // could look for a relay log that it has deleted, and not resume replication.
+            .arg("--innodb-flush-log-at-trx-commit=2")
+            .arg("--performance-schema=off")
             .arg(format!("--server-id={id}"))
             .arg(format!("--port={port}"))
             .arg(format!("--socket={}", data.join("socket").display()));
