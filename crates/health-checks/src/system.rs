@@ -1,7 +1,6 @@
 //! Checks of this process and this machine.
 //!
-//! The checks do not change any setting of the process. On Linux they never use the process list of
-//! `sysinfo`, which raises the process's limit of open files and keeps files open.
+//! The checks do not change any setting of the process.
 
 mod cgroup;
 mod cpu_load;

@@ -3,17 +3,17 @@
 //! Positions are indices of the log, and the epoch is the term. No other node is queried.
 
 use std::fmt;
-use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::integration::lock;
-use openraft::ServerState;
-#[doc(no_inline)]
-pub use openraft::{Node, NodeId, RaftMetrics};
-use tokio::sync::watch;
+use openraft::async_runtime::watch::{Watch, WatchReceiver};
+use openraft::type_config::TypeConfigExt;
+use openraft::type_config::alias::{InstantOf, SerdeInstantOf};
+use openraft::vote::RaftTerm;
+use openraft::{Instant, RaftMetrics, RaftTypeConfig, ServerState};
 
-use crate::clock;
 use crate::measure::sample::Sample;
 use crate::measure::source::{Expected, FollowerReading, LagSource, Readings, SourceError};
 
@@ -26,61 +26,65 @@ use crate::measure::source::{Expected, FollowerReading, LagSource, Readings, Sou
 ///
 /// A node that is not the leader reports no followers, so poll every node. The poll fails while the
 /// node is a candidate, and when it [may have lost its leadership](Self::silence). A follower that
-/// has never responded to the leader has no data.
-///
-/// `openraft` 0.9 does not report when a follower last responded. So a follower that fails while
-/// nothing is written is noticed only at the next entry.
+/// has never responded to the leader has no data, and one that no longer responds is stalled.
 ///
 /// # Examples
 ///
 /// ```
 /// use health_lag::{LagSource, openraft::OpenraftLeader};
-/// use openraft::{BasicNode, RaftMetrics};
+/// use openraft::RaftMetrics;
+/// use openraft::type_config::TypeConfigExt;
+///
+/// openraft::declare_raft_types!(Types);
 ///
 /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
 /// // As `Raft::metrics()` returns it.
-/// let (_node, metrics) = tokio::sync::watch::channel(RaftMetrics::<u64, BasicNode>::new_initial(1));
+/// let (_node, metrics) = Types::watch_channel(RaftMetrics::<Types>::new_initial(1));
 /// let readings = OpenraftLeader::new(metrics).poll().await?;
 /// assert!(readings.followers().is_empty());
 /// # Ok::<(), health_lag::SourceError>(())
 /// # })?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-pub struct OpenraftLeader<NID: NodeId, N: Node> {
-    metrics: Mutex<ObservedMetrics<NID, N>>,
+pub struct OpenraftLeader {
+    read: Box<dyn Fn(Duration) -> Result<Readings, SourceError> + Send + Sync>,
     silence: Duration,
 }
 
-/// The metrics, and when they last changed.
-struct ObservedMetrics<NID: NodeId, N: Node> {
-    metrics: watch::Receiver<RaftMetrics<NID, N>>,
-    changed_at: Option<Instant>,
-}
-
-impl<NID: NodeId, N: Node> OpenraftLeader<NID, N> {
+impl OpenraftLeader {
     /// Creates a source from the receiver that `Raft::metrics()` returns.
-    pub fn new(metrics: watch::Receiver<RaftMetrics<NID, N>>) -> Self {
+    pub fn new<C: RaftTypeConfig, W: Watch>(
+        metrics: impl WatchReceiver<W, RaftMetrics<C>> + 'static,
+    ) -> Self {
+        let read = move |silence| {
+            let mut metrics = metrics.clone();
+            let readings = readings(&metrics.borrow_and_update(), C::now(), silence);
+            // The receiver has no other way to tell that its sender is gone.
+            match pin!(metrics.changed()).poll(&mut Context::from_waker(Waker::noop())) {
+                Poll::Ready(Err(_)) => readings.and(Err(SourceError::new(DROPPED))),
+                _ => readings,
+            }
+        };
         Self {
-            metrics: Mutex::new(ObservedMetrics {
-                metrics,
-                changed_at: None,
-            }),
+            read: Box::new(read),
             silence: Duration::from_secs(10),
         }
     }
 
-    /// Sets how long the leader may go without a response from a quorum, or without a change of its
-    /// metrics, before the poll fails. The default is 10 s. Keep it well above the heartbeat
-    /// interval.
+    /// Sets how long the leader may go without a response from a quorum before the poll fails, and
+    /// from a follower before that follower is stalled. The default is 10 s. Keep it well above the
+    /// heartbeat interval.
     pub fn silence(mut self, limit: Duration) -> Self {
         self.silence = limit;
         self
     }
 }
 
-fn readings<NID: NodeId, N: Node>(
-    metrics: &RaftMetrics<NID, N>,
-    unchanged: Duration,
+const DROPPED: &str = "the raft node was dropped";
+
+fn readings<C: RaftTypeConfig>(
+    metrics: &RaftMetrics<C>,
+    now: InstantOf<C>,
     silence: Duration,
 ) -> Result<Readings, SourceError> {
     if let Err(fatal) = &metrics.running_state {
@@ -94,28 +98,31 @@ fn readings<NID: NodeId, N: Node>(
         return Ok(Readings::inactive());
     };
 
-    let quorum = metrics.millis_since_quorum_ack.map(Duration::from_millis);
-    if quorum.is_some_and(|since| since > silence) {
+    let age = |at: SerdeInstantOf<C>| now.saturating_duration_since(*at);
+    // The only voter is its own quorum, but its time advances only when a learner responds.
+    let quorum_age = if is_only_voter(metrics) {
+        Some(Duration::ZERO)
+    } else {
+        metrics.last_quorum_acked.map(age)
+    };
+    if quorum_age > Some(silence) {
         return Err(SourceError::new(
             "the raft leader has no response from a quorum, and may have lost its leadership",
         ));
     }
-    let has_others = replication.keys().any(|id| *id != metrics.id);
-    if has_others && unchanged > silence {
-        return Err(SourceError::new(
-            "the metrics of the raft leader do not change, so it seems to send no heartbeats",
-        ));
-    }
 
     let leader = metrics.last_log_index;
-    let epoch = metrics.current_term;
+    let term = metrics.current_term.as_u64();
+    let epoch = term.ok_or_else(|| SourceError::new("the raft term does not fit in a `u64`"))?;
     let mut readings = Readings::new();
     for (id, matched) in replication.iter().filter(|(id, _)| **id != metrics.id) {
+        let responded_at = metrics.heartbeat.as_ref().and_then(|times| *times.get(id)?);
         let sample = match (leader, matched) {
-            (Some(leader), Some(matched)) => Ok(Sample::new(leader, matched.index)
+            (Some(leader), Some(matched)) => Ok(Sample::new(leader, matched.index())
                 .epoch(epoch)
+                .stopped(responded_at.map(age) > Some(silence))
                 // Another leader may have taken writes since a quorum last confirmed this one.
-                .possible_lag(quorum.unwrap_or_default() + unchanged)
+                .possible_lag(quorum_age.unwrap_or(Duration::MAX))
                 .waitable(false)),
             _ => Err(SourceError::new(
                 "the follower has not responded to this leader yet",
@@ -131,8 +138,12 @@ fn readings<NID: NodeId, N: Node>(
     })
 }
 
-// The addresses of the nodes may hold credentials.
-impl<NID: NodeId, N: Node> fmt::Debug for OpenraftLeader<NID, N> {
+fn is_only_voter<C: RaftTypeConfig>(metrics: &RaftMetrics<C>) -> bool {
+    let voters = metrics.membership_config.voter_ids();
+    voters.eq([metrics.id.clone()])
+}
+
+impl fmt::Debug for OpenraftLeader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("OpenraftLeader")
             .field("silence", &self.silence)
@@ -141,7 +152,7 @@ impl<NID: NodeId, N: Node> fmt::Debug for OpenraftLeader<NID, N> {
 }
 
 #[async_trait]
-impl<NID: NodeId, N: Node> LagSource for OpenraftLeader<NID, N> {
+impl LagSource for OpenraftLeader {
     /// The leader lists every member, even one that is down. So a member that is not listed was
     /// removed on purpose.
     fn expected(&self) -> Expected {
@@ -149,61 +160,72 @@ impl<NID: NodeId, N: Node> LagSource for OpenraftLeader<NID, N> {
     }
 
     async fn poll(&self) -> Result<Readings, SourceError> {
-        let now = clock::instant();
-        let mut observed = lock(&self.metrics);
-        let Ok(changed) = observed.metrics.has_changed() else {
-            return Err(SourceError::new("the raft node was dropped"));
-        };
-        if changed {
-            observed.changed_at = Some(now);
-        }
-        let unchanged = now.saturating_duration_since(*observed.changed_at.get_or_insert(now));
-        let metrics = observed.metrics.borrow_and_update();
-        readings(&metrics, unchanged, self.silence)
+        (self.read)(self.silence)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use std::collections::{BTreeMap, BTreeSet};
+    use std::sync::Arc;
 
-    use openraft::error::Fatal;
-    use openraft::{BasicNode, CommittedLeaderId, LogId};
+    use openraft::errors::Fatal;
+    use openraft::testing::log_id;
+    use openraft::{Membership, StoredMembership};
 
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
+    const LATE: Duration = Duration::from_millis(1_001);
 
-    type Metrics = RaftMetrics<u64, BasicNode>;
+    openraft::declare_raft_types!(Types);
 
-    fn metrics() -> Metrics {
-        let at = |index| Some(LogId::new(CommittedLeaderId::new(3, 1), index));
-        Metrics {
+    type Metrics = RaftMetrics<Types>;
+
+    /// Reads the metrics of leader 1 after `change`. The last responses are `age` old.
+    fn read(age: Duration, change: fn(&mut Metrics)) -> Result<Readings, SourceError> {
+        let at = |index| Some(log_id::<Types>(3, 1, index));
+        let start = Types::now();
+        let mut metrics = Metrics {
             current_term: 3,
             last_log_index: Some(100),
             replication: Some(BTreeMap::from([(1, at(100)), (2, at(90)), (4, None)])),
-            millis_since_quorum_ack: Some(50),
+            heartbeat: Some(BTreeMap::from([(2, Some(start.into())), (4, None)])),
+            last_quorum_acked: Some(start.into()),
             ..Metrics::new_initial(1)
-        }
+        };
+        set_voters(&mut metrics, &[1, 2, 4]);
+        change(&mut metrics);
+        readings(&metrics, start + age, SECOND)
+    }
+
+    fn set_voters(metrics: &mut Metrics, voters: &[u64]) {
+        let voters = voters.iter().copied().collect::<BTreeSet<_>>();
+        let membership = Membership::new_with_defaults(vec![voters], [1, 2, 4]);
+        metrics.membership_config = Arc::new(StoredMembership::new(None, membership));
+    }
+
+    fn first_sample(readings: &Readings) -> &Sample {
+        readings.followers()[0].sample.as_ref().unwrap()
+    }
+
+    fn expected_sample() -> Sample {
+        Sample::new(100, 90).epoch(3).waitable(false)
     }
 
     #[test]
     fn followers() {
-        let readings = readings(&metrics(), Duration::ZERO, SECOND).unwrap();
+        let readings = read(SECOND, |_| {}).unwrap();
         assert!(!readings.is_inactive);
-        let leader = readings.leader.unwrap();
-        assert_eq!(leader, (100, 3));
+        assert_eq!(readings.leader, Some((100, 3)));
 
         let [two, four] = readings.followers() else {
             panic!("{readings:?}")
         };
         assert_eq!((two.follower.as_str(), four.follower.as_str()), ("2", "4"));
         assert_eq!(
-            *two.sample.as_ref().unwrap(),
-            Sample::new(100, 90)
-                .epoch(3)
-                .waitable(false)
-                .possible_lag(Duration::from_millis(50))
+            *first_sample(&readings),
+            expected_sample().possible_lag(SECOND)
         );
         let error = four.sample.as_ref().unwrap_err();
         assert!(error.message().contains("has not responded"), "{error}");
@@ -211,20 +233,14 @@ mod tests {
 
     #[test]
     fn only_a_leader_with_a_quorum_reports_followers() {
-        let change = |change: fn(&mut Metrics)| {
-            let mut metrics = metrics();
-            change(&mut metrics);
-            readings(&metrics, Duration::ZERO, SECOND)
-        };
+        let change = |change| read(Duration::ZERO, change);
 
         let none = change(|metrics| metrics.replication = None).unwrap();
         assert!(none.followers().is_empty() && none.is_inactive && none.leader.is_none());
 
         for (changed, words) in [
-            (
-                change(|metrics| metrics.millis_since_quorum_ack = Some(1_001)),
-                "quorum",
-            ),
+            (read(LATE, |_| {}), "quorum"),
+            (read(LATE, |metrics| set_voters(metrics, &[2])), "quorum"),
             (
                 change(|metrics| metrics.running_state = Err(Fatal::Panicked)),
                 "has stopped",
@@ -238,21 +254,33 @@ mod tests {
             assert!(error.message().contains(words), "{error}");
         }
 
-        let late = SECOND + Duration::from_millis(1);
-        let error = readings(&metrics(), late, SECOND).unwrap_err();
-        assert!(error.message().contains("do not change"), "{error}");
-        let alone = Metrics {
-            replication: Some(BTreeMap::from([(1, None)])),
-            ..metrics()
-        };
-        assert!(readings(&alone, late, SECOND).is_ok());
-
         let empty = change(|metrics| metrics.last_log_index = None).unwrap();
-        assert!(
-            empty
-                .followers()
-                .iter()
-                .all(|reading| reading.sample.is_err())
-        );
+        let mut followers = empty.followers().iter();
+        assert!(followers.all(|reading| reading.sample.is_err()));
+    }
+
+    #[test]
+    fn a_leader_that_no_quorum_has_confirmed_gives_no_bound() {
+        let readings = read(SECOND, |metrics| metrics.last_quorum_acked = None).unwrap();
+        let unbounded = expected_sample().possible_lag(Duration::MAX);
+        assert_eq!(*first_sample(&readings), unbounded);
+    }
+
+    #[test]
+    fn the_only_voter_is_its_own_quorum() {
+        for (age, is_stopped) in [(SECOND, false), (LATE, true)] {
+            let readings = read(age, |metrics| set_voters(metrics, &[1])).unwrap();
+            let expected = expected_sample().possible_lag(Duration::ZERO);
+            assert_eq!(*first_sample(&readings), expected.stopped(is_stopped));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_that_is_gone_fails_the_poll() {
+        let (node, metrics) = Types::watch_channel(Metrics::new_initial(1));
+        let source = OpenraftLeader::new(metrics);
+        assert!(source.poll().await.is_ok());
+        drop(node);
+        assert_eq!(source.poll().await.unwrap_err().message(), DROPPED);
     }
 }

@@ -1,12 +1,8 @@
 //! Shortens text without splitting a character.
 
 /// Returns the longest prefix of `text` that has at most `max_bytes` bytes.
-// `str::floor_char_boundary` needs Rust 1.91.
 pub fn truncate(text: &str, max_bytes: usize) -> &str {
-    (0..=max_bytes.min(text.len()))
-        .rev()
-        .find_map(|end| text.get(..end))
-        .unwrap_or_default()
+    text.split_at(text.floor_char_boundary(max_bytes)).0
 }
 
 #[cfg(test)]

@@ -5,10 +5,6 @@ mod bad_rounds;
 mod failing_jobs;
 mod guide;
 mod incidents;
-#[allow(
-    clippy::duration_suboptimal_units,
-    reason = "the guides support Rust 1.88"
-)]
 mod jobs;
 mod pods;
 pub(crate) mod replicas;

@@ -31,10 +31,6 @@ mod readme;
 mod recovery;
 mod saved_state;
 mod secrets;
-#[allow(
-    clippy::duration_suboptimal_units,
-    reason = "the guides support Rust 1.88"
-)]
 mod shutdown_guide;
 mod startup;
 mod stored_formats;

@@ -1,153 +1,30 @@
-//! A real cluster of three nodes in this process, with the store that `openraft` has for tests.
-//! Followers and leaders are cut off, and the leader changes.
+//! A real cluster of three nodes in this process. Followers and leaders are cut off, and the leader
+//! changes.
 
 mod monitored;
+mod network;
+mod store;
 
-use std::collections::{BTreeMap, HashSet};
-use std::io;
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use health_lag::openraft::OpenraftLeader;
 use health_lag::{Condition, Level};
-use health_testkit::harness::eventually;
 use health_testkit::lag::{MISSING, Pager, Polled, Routed};
-use openraft::error::{InstallSnapshotError, RPCError, RaftError, Unreachable};
-use openraft::network::RPCOption;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
-};
-use openraft::storage::Adaptor;
-use openraft::{Config, Raft, RaftNetwork, RaftNetworkFactory};
-use openraft_memstore::{ClientRequest, IntoMemClientRequest, MemStore, TypeConfig};
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{Config, Raft};
 
 use monitored::{MonitoredFollower, has, is_normal};
+use network::Router;
+use store::Store;
 
-type RaftNode = Raft<TypeConfig>;
-type NetworkError<E> = RPCError<u64, (), RaftError<u64, E>>;
+openraft::declare_raft_types!(Types: D = u64, R = (), Node = ());
 
-/// The nodes, and the ids of those that are cut off from the others.
-#[derive(Clone, Default)]
-struct Router {
-    nodes: Arc<Mutex<BTreeMap<u64, RaftNode>>>,
-    cut: Arc<Mutex<HashSet<u64>>>,
-}
+type RaftNode = Raft<Types, Store>;
 
-impl Router {
-    fn node(&self, id: u64) -> RaftNode {
-        self.nodes.lock().unwrap().get(&id).unwrap().clone()
-    }
-
-    fn cut(&self, id: u64) {
-        self.cut.lock().unwrap().insert(id);
-    }
-
-    fn reconnect(&self, id: u64) {
-        self.cut.lock().unwrap().remove(&id);
-    }
-
-    /// Waits until one of the nodes that are not cut off leads, and returns its id. It stays the
-    /// leader: elections are turned off afterwards, because a node that is cut off would start one.
-    async fn elect(&self) -> u64 {
-        self.allow_elections(true);
-        eventually("a leader", || self.leader().is_none().then_some(())).await;
-        self.allow_elections(false);
-        self.leader().unwrap()
-    }
-
-    /// The leader among the nodes that are not cut off.
-    fn leader(&self) -> Option<u64> {
-        (1..=3).find(|id| {
-            let metrics = self.node(*id).metrics().borrow().clone();
-            let leads = metrics.current_leader == Some(*id) && metrics.replication.is_some();
-            leads && !self.cut.lock().unwrap().contains(id)
-        })
-    }
-
-    fn allow_elections(&self, allowed: bool) {
-        for node in self.nodes.lock().unwrap().values() {
-            node.runtime_config().elect(allowed);
-        }
-    }
-}
-
-/// Connects one node to the others.
-struct ChannelFactory {
-    from: u64,
-    router: Router,
-}
-
-impl RaftNetworkFactory<TypeConfig> for ChannelFactory {
-    type Network = Channel;
-
-    async fn new_client(&mut self, target: u64, (): &()) -> Channel {
-        Channel {
-            ends: [self.from, target],
-            router: self.router.clone(),
-        }
-    }
-}
-
-/// The connection from one node to another.
-struct Channel {
-    ends: [u64; 2],
-    router: Router,
-}
-
-impl Channel {
-    #[expect(clippy::result_large_err, reason = "the trait requires this error")]
-    fn target<E: std::error::Error>(&self) -> Result<RaftNode, NetworkError<E>> {
-        let cut = self.router.cut.lock().unwrap();
-        if self.ends.iter().any(|end| cut.contains(end)) {
-            let error = io::Error::from(io::ErrorKind::HostUnreachable);
-            return Err(RPCError::Unreachable(Unreachable::new(&error)));
-        }
-        Ok(self.router.node(self.ends[1]))
-    }
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "passed to `map_err`")]
-fn unreachable<E: std::error::Error>(error: RaftError<u64, E>) -> NetworkError<E> {
-    let text = io::Error::other(error.to_string());
-    RPCError::Unreachable(Unreachable::new(&text))
-}
-
-impl RaftNetwork<TypeConfig> for Channel {
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
-        _: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, (), RaftError<u64>>> {
-        self.target()?
-            .append_entries(rpc)
-            .await
-            .map_err(unreachable)
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        rpc: InstallSnapshotRequest<TypeConfig>,
-        _: RPCOption,
-    ) -> Result<InstallSnapshotResponse<u64>, RPCError<u64, (), RaftError<u64, InstallSnapshotError>>>
-    {
-        self.target()?
-            .install_snapshot(rpc)
-            .await
-            .map_err(unreachable)
-    }
-
-    async fn vote(
-        &mut self,
-        rpc: VoteRequest<u64>,
-        _: RPCOption,
-    ) -> Result<VoteResponse<u64>, RPCError<u64, (), RaftError<u64>>> {
-        self.target()?.vote(rpc).await.map_err(unreachable)
-    }
-}
-
-/// Starts three nodes, and makes them a cluster.
-async fn cluster() -> Router {
+/// Starts three nodes, and makes `voters` a cluster.
+async fn cluster_of(voters: &[u64]) -> Router {
     let config = Config {
         heartbeat_interval: 50,
         election_timeout_min: 300,
@@ -157,25 +34,22 @@ async fn cluster() -> Router {
     let config = Arc::new(config.validate().unwrap());
     let router = Router::default();
     for id in 1..=3 {
-        let (log, machine) = Adaptor::new(Arc::new(MemStore::new()));
-        let network = ChannelFactory {
-            from: id,
-            router: router.clone(),
-        };
-        let node = RaftNode::new(id, config.clone(), network, log, machine)
-            .await
-            .unwrap();
-        router.nodes.lock().unwrap().insert(id, node);
+        let store = Store::default();
+        let node = RaftNode::new(id, config.clone(), router.network(id), store.clone(), store);
+        router.add(id, node.await.unwrap());
     }
-    let members = std::collections::BTreeSet::from([1, 2, 3]);
-    router.node(1).initialize(members).await.unwrap();
+    let voters = voters.iter().copied().collect::<BTreeSet<_>>();
+    router.node(1).initialize(voters).await.unwrap();
     router
+}
+
+async fn cluster() -> Router {
+    cluster_of(&[1, 2, 3]).await
 }
 
 async fn write(node: &RaftNode, entries: u64) {
     for serial in 0..entries {
-        let request = ClientRequest::make_request("test", serial);
-        node.client_write(request).await.unwrap();
+        node.client_write(serial).await.unwrap();
     }
 }
 
@@ -183,8 +57,7 @@ async fn write(node: &RaftNode, entries: u64) {
 /// in flight when the follower is cut off would count as lag.
 async fn replicate(leader: &RaftNode, entries: u64, follower: u64) {
     write(leader, entries).await;
-    let request = ClientRequest::make_request("test", entries);
-    let last = leader.client_write(request).await.unwrap().log_id;
+    let last = leader.client_write(entries).await.unwrap().log_id;
     leader
         .wait(None)
         .metrics(
@@ -318,6 +191,49 @@ async fn states_of_a_real_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_idle_follower_is_stalled_only_while_it_is_cut_off() {
+    let router = cluster().await;
+    let first = router.elect().await;
+    let [one, two] = [first % 3 + 1, (first + 1) % 3 + 1];
+    let monitor = |id: u64| {
+        let follower = MonitoredFollower::new(id.to_string());
+        let source = OpenraftLeader::new(router.node(first).metrics());
+        let polling = follower.poll(source.silence(Duration::from_secs(1)));
+        (follower, polling)
+    };
+    let [(cut, _polling), (connected, _other_polling)] = [one, two].map(monitor);
+    replicate(&router.node(first), 5, one).await;
+    cut.becomes("a normal lag", is_normal).await;
+
+    router.cut(one);
+    let status = cut.becomes("a stall", has(Condition::Stalled)).await;
+    assert_eq!(status.behind, Some(0));
+    assert!(is_normal(&connected.status()), "{:?}", connected.status());
+    router.reconnect(one);
+    cut.becomes("the end of the stall", is_normal).await;
+}
+
+/// The only voter needs nobody's response, so a learner that fails says nothing about the leader.
+#[tokio::test(start_paused = true)]
+async fn the_only_voter_keeps_its_quorum() {
+    let router = cluster_of(&[1]).await;
+    let leader = router.node(router.elect().await);
+    let source = || OpenraftLeader::new(leader.metrics()).silence(Duration::from_secs(1));
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    Polled::new("2", source()).unknown(MISSING).await;
+
+    leader.add_learner(2, (), true).await.unwrap();
+    let learner = MonitoredFollower::new("2");
+    let _polling = learner.poll(source());
+    learner.becomes("a normal lag", is_normal).await;
+    router.cut(2);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let status = learner.status();
+    assert!(has(Condition::Stalled)(&status), "{status:?}");
+    assert!(!has(Condition::NoData)(&status), "{status:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_is_elected_again_raises_no_alert() {
     let router = cluster().await;
     let first = router.elect().await;
@@ -326,7 +242,7 @@ async fn a_leader_that_is_elected_again_raises_no_alert() {
     for next in [first % 3 + 1, first] {
         for elections in (0..).take_while(|_| router.leader() != Some(next)) {
             assert!(elections < 100, "node {next} is not elected");
-            router.node(next).trigger().elect().await.unwrap();
+            router.node(next).trigger().elect(false).await.unwrap();
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
         pager.check_says("healthy").await;
@@ -338,7 +254,7 @@ async fn a_leader_that_is_elected_again_raises_no_alert() {
 #[tokio::test(start_paused = true)]
 async fn debug_hides_the_membership() {
     let metrics = cluster().await.node(1).metrics();
-    assert!(format!("{metrics:?}").contains("membership"));
+    assert!(format!("{:?}", *metrics.borrow_watched()).contains("membership"));
     let text = format!("{:?}", OpenraftLeader::new(metrics));
     assert!(!text.contains("membership"), "{text}");
 }

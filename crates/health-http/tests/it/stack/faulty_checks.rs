@@ -35,7 +35,6 @@ fn run_rounds() {
     // Some hundred checks panic on purpose.
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
-        #[allow(clippy::incompatible_msrv, reason = "the tests need Rust 1.95")]
         if info.payload_as_str() != Some(PANIC) {
             report(info);
         }
