@@ -17,7 +17,7 @@ jobs:
     timeout-minutes: 180
     # The tests install their servers from Debian 12, and create network namespaces and mounts.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged --shm-size=512m
     steps:
       - uses: actions/checkout@v4
@@ -44,7 +44,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged --shm-size=512m
     steps:
       - uses: actions/checkout@v4
@@ -58,7 +58,7 @@ jobs:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
     timeout-minutes: 60
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v4
         with:
@@ -67,19 +67,17 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo xtask release-check features
 
-  # The oldest supported Rust, with the oldest and the newest dependencies.
-  oldest-rust:
+  # The oldest and the newest versions of the dependencies.
+  dependencies:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-latest
     timeout-minutes: 60
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          rustup toolchain install 1.88 --profile minimal --no-self-update
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: Swatinem/rust-cache@v2
       - run: cargo xtask release-check oldest newest
 
@@ -87,7 +85,7 @@ jobs:
   advisories:
     runs-on: ubuntu-latest
     timeout-minutes: 15
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v4
         with:
@@ -110,6 +108,6 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: rustup toolchain install 1.95 --profile minimal --no-self-update
+      - run: rustup toolchain install 1.100 --profile minimal --no-self-update
       - uses: Swatinem/rust-cache@v2
-      - run: cargo +1.95 test --locked --no-fail-fast
+      - run: cargo +1.100 test --locked --no-fail-fast

@@ -21,8 +21,6 @@ use toolchain::Toolchain;
 
 /// Each has an entry in `release/no-c.toml`.
 const TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-msvc"];
-/// A version of Rust that builds the tests, and for which conda-forge has these targets.
-const RUST_FOR_TARGETS: &str = "1.96";
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -34,9 +32,9 @@ pub(crate) struct Options {
 enum Step {
     /// The crates can be packaged
     Package,
-    /// Each package compiles with its `rust-version` and the oldest dependencies that it allows
+    /// Each package compiles with the oldest dependencies that it allows
     Oldest,
-    /// A new project on the oldest Rust compiles with the dependencies that Cargo selects today
+    /// A new project compiles with the dependencies that Cargo selects today
     Newest,
     /// Each crate has no warning without its features, and with each of them alone
     Features,
@@ -124,7 +122,7 @@ fn check_features(sh: &Shell) -> Result<()> {
 }
 
 fn check_targets(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
-    let toolchain = Toolchain::ensure(sh, home, RUST_FOR_TARGETS, &TARGETS)?;
+    let toolchain = Toolchain::ensure(sh, home, &TARGETS)?;
     let check = || {
         toolchain
             .check(sh)

@@ -18,8 +18,6 @@ pub(crate) struct Package {
     pub(crate) folder: String,
     /// Whether it is meant for a registry.
     pub(crate) is_published: bool,
-    /// The oldest Rust that builds it.
-    pub(crate) rust_version: String,
     /// The names of its features.
     pub(crate) features: Vec<String>,
     /// All its dependencies.
@@ -66,13 +64,11 @@ pub(crate) fn load(sh: &Shell) -> Result<Workspace> {
     let mut packages = Vec::new();
     for package in metadata.packages {
         let folder = package.manifest_path.parent().context("no folder")?;
-        let rust = package.rust_version.context("no `rust-version`")?;
         packages.push(Package {
             name: package.name.into_inner(),
             version: package.version.to_string(),
             folder: folder.strip_prefix(&metadata.workspace_root)?.to_string(),
             is_published: package.publish.is_none(),
-            rust_version: format!("{}.{}", rust.major, rust.minor),
             features: package.features.into_keys().collect(),
             dependencies: package.dependencies.into_iter().map(dependency).collect(),
         });
@@ -110,7 +106,6 @@ mod tests {
         };
         let core = find("health-core");
         assert_eq!(core.folder, "crates/health-core");
-        assert_eq!(core.rust_version, "1.88");
         assert!(core.is_published && !find("xtask").is_published);
         for (name, kind) in [("serde", "normal"), ("proptest", "dev")] {
             let mut dependencies = core.dependencies.iter();

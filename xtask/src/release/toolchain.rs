@@ -1,9 +1,12 @@
-//! Finds a Rust toolchain in rustup, or installs it from conda-forge.
+//! Finds a Rust toolchain that has the standard libraries of other targets.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use xshell::{Cmd, Shell, cmd};
+
+/// The latest Rust for which conda-forge has the standard libraries of macOS and Windows.
+const CONDA_RUST: &str = "1.96.0";
 
 /// An installed toolchain.
 pub(super) struct Toolchain {
@@ -11,23 +14,19 @@ pub(super) struct Toolchain {
 }
 
 impl Toolchain {
-    /// Returns Rust `version`, such as `1.88`, with the standard libraries of the host and of
-    /// `targets`.
-    pub(super) fn ensure(sh: &Shell, home: &Path, version: &str, targets: &[&str]) -> Result<Self> {
+    /// Returns the current toolchain if it has `targets`, or else installs one from conda-forge.
+    pub(super) fn ensure(sh: &Shell, home: &Path, targets: &[&str]) -> Result<Self> {
         let host = cmd!(sh, "rustc --print host-tuple").read()?;
-        let targets = [&[host.as_str()], targets].concat();
+        let all_targets = [&[host.as_str()], targets].concat();
         let is_complete = |sysroot: &PathBuf| {
             let libraries = sysroot.join("lib/rustlib");
-            targets.iter().all(|target| libraries.join(target).exists())
+            let mut targets = all_targets.iter();
+            targets.all(|target| libraries.join(target).exists())
         };
 
-        let release = format!("{version}.0");
-        let in_rustup = [version, &release].into_iter().filter_map(|name| {
-            let rustc = cmd!(sh, "rustup run {name} rustc --print sysroot");
-            rustc.ignore_stderr().read().ok().map(PathBuf::from)
-        });
-        let sysroot = home.join(format!("rust-{release}"));
-        if let Some(sysroot) = in_rustup.chain([sysroot.clone()]).find(is_complete) {
+        let current = PathBuf::from(cmd!(sh, "rustc --print sysroot").read()?);
+        let sysroot = home.join(format!("rust-{CONDA_RUST}"));
+        if let Some(sysroot) = [current, sysroot.clone()].into_iter().find(is_complete) {
             return Ok(Self { sysroot });
         }
 
@@ -36,28 +35,29 @@ impl Toolchain {
             sh,
             "micromamba create -qy --no-deps -c conda-forge -p {sysroot}"
         )
-        .arg(format!("rust={release}"))
+        .arg(format!("rust={CONDA_RUST}"))
         .args(
-            targets
+            all_targets
                 .iter()
-                .map(|target| format!("rust-std-{target}={release}")),
+                .map(|target| format!("rust-std-{target}={CONDA_RUST}")),
         )
         .run()
         .with_context(|| {
-            let targets = targets.join(",");
             format!(
-                "Rust {version} is required; install it:\n\n    \
-                     rustup toolchain install {version} --profile minimal --target {targets}\n\n\
-                     micromamba could not install it"
+                "further targets are required; install them:\n\n    \
+                     rustup target add {}\n\n\
+                     micromamba could not install them",
+                targets.join(" ")
             )
         })?;
         Ok(Self { sysroot })
     }
 
-    /// The `cargo check` command of this toolchain.
+    /// The `cargo check` command of this toolchain, which may be older than our `rust-version`.
     pub(super) fn check<'a>(&self, sh: &'a Shell) -> Cmd<'a> {
         let sysroot = &self.sysroot;
         cmd!(sh, "{sysroot}/bin/cargo check --quiet --keep-going")
+            .arg("--ignore-rust-version")
             .env("RUSTC", sysroot.join("bin/rustc"))
     }
 }

@@ -1,9 +1,8 @@
-//! Checks the packaged crates with old versions of Rust and of their dependencies.
+//! Checks the packaged crates with the oldest and the newest versions of their dependencies.
 //!
 //! Each check is a separate project, as a user would write it. In our workspace, tests and optional
 //! dependencies would raise the versions.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -11,7 +10,6 @@ use anyhow::{Result, ensure};
 use xshell::{Shell, cmd};
 
 use super::requirements::{self, Locked};
-use super::toolchain::Toolchain;
 use crate::workspace::Package;
 
 /// The crates of most services. They have a separate project, because the clients of servers
@@ -25,23 +23,18 @@ const BASIC_CRATES: [&str; 5] = [
 ];
 /// Left out of that project for the same reason.
 const HEAVY_FEATURES: [&str; 2] = ["actix", "openraft"];
-const OLDEST_RUST: &str = "1.88";
-/// Features whose dependency needs a later Rust than their crate.
-const RUST_OF_FEATURES: [(&str, &str); 2] = [("sqlx", "1.95"), ("v09", "1.95")];
 
 /// An empty library that depends on some of the crates.
 struct Project<'a> {
     name: &'a str,
-    rust: &'a str,
     /// The crates, each with its features.
     crates: Vec<(&'a str, Vec<&'a str>)>,
 }
 
-/// Checks every crate and feature with its oldest Rust and its oldest direct dependencies.
+/// Checks every crate and feature with its oldest direct dependencies.
 pub(super) fn check_oldest(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
     let dependencies = requirements::external(crates);
-    let mut projects = vec![basic_project("basic", crates)];
-    projects.extend(projects_by_rust(crates));
+    let projects = [basic_project("basic", crates), full_project("all", crates)];
 
     let mut checked = Locked::new();
     for project in &projects {
@@ -75,7 +68,7 @@ pub(super) fn check_oldest(sh: &Shell, home: &Path, crates: &[Package]) -> Resul
     results.into_iter().collect()
 }
 
-/// Checks the basic crates with the oldest Rust and the newest dependencies that support it.
+/// Checks the basic crates with their newest dependencies.
 pub(super) fn check_newest(sh: &Shell, home: &Path, crates: &[Package]) -> Result<()> {
     let project = basic_project("newest", crates);
     let manifest = project.manifest(crates, &Locked::new())?;
@@ -91,34 +84,15 @@ fn basic_project<'a>(name: &'a str, crates: &'a [Package]) -> Project<'a> {
         .filter(|package| BASIC_CRATES.contains(&package.name.as_str()))
         .map(|package| with_features(package, |feature| !HEAVY_FEATURES.contains(&feature)))
         .collect();
-    Project {
-        name,
-        rust: OLDEST_RUST,
-        crates,
-    }
+    Project { name, crates }
 }
 
-/// One project for each version of Rust that a crate or a feature needs.
-fn projects_by_rust(crates: &[Package]) -> impl Iterator<Item = Project<'_>> {
-    let later = BTreeMap::from(RUST_OF_FEATURES);
-    let mut groups = BTreeMap::<&str, Vec<_>>::new();
-    for package in crates {
-        let group = groups.entry(&package.rust_version).or_default();
-        group.push(with_features(package, |name| !later.contains_key(name)));
-        for (feature, rust) in RUST_OF_FEATURES {
-            if package.features.iter().any(|name| name == feature) {
-                let group = groups.entry(rust).or_default();
-                group.push(with_features(package, |name| {
-                    [feature, "cluster", "lag"].contains(&name)
-                }));
-            }
-        }
-    }
-    groups.into_iter().map(|(rust, crates)| Project {
-        name: rust,
-        rust,
-        crates,
-    })
+fn full_project<'a>(name: &'a str, crates: &'a [Package]) -> Project<'a> {
+    let crates = crates
+        .iter()
+        .map(|package| with_features(package, |_| true))
+        .collect();
+    Project { name, crates }
 }
 
 fn with_features(package: &Package, is_enabled: impl Fn(&str) -> bool) -> (&str, Vec<&str>) {
@@ -140,7 +114,7 @@ impl Project<'_> {
 
     fn manifest(&self, published: &[Package], pins: &Locked) -> Result<String> {
         let mut text = String::from("[workspace]\n[package]\nname = 'user'\nedition = '2024'\n");
-        writeln!(text, "rust-version = '{}'\n[dependencies]", self.rust)?;
+        writeln!(text, "[dependencies]")?;
         for (name, features) in &self.crates {
             writeln!(
                 text,
@@ -161,16 +135,11 @@ impl Project<'_> {
     }
 
     fn check(&self, sh: &Shell, home: &Path) -> Result<()> {
-        let toolchain = Toolchain::ensure(sh, home, self.rust, &[])?;
         let sh = &self.shell(sh, home)?;
         println!("in {}", sh.current_dir().display());
         sh.remove_path("Cargo.lock")?;
         // Cargo builds the program of a dependency only if the command names the package.
         let packages = self.crates.iter().flat_map(|(name, _)| ["-p", name]);
-        Ok(toolchain
-            .check(sh)
-            .args(["-p", "user"])
-            .args(packages)
-            .run()?)
+        Ok(cmd!(sh, "cargo check --quiet --keep-going -p user {packages...}").run()?)
     }
 }
