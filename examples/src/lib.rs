@@ -11,6 +11,14 @@ use std::time::Duration;
 
 pub use health_core::integration::duration::parse_flag as duration;
 
+// Only `node` uses these. They cannot be dev-dependencies, because those cannot be optional.
+#[cfg(feature = "etcd")]
+use health_etcd as _;
+#[cfg(feature = "grpc")]
+use {health_grpc as _, tonic as _};
+#[cfg(feature = "databases")]
+use {health_mysql as _, health_nats as _, health_postgres as _, health_redis as _};
+
 /// The exit code for wrong usage, the same as that of `clap`.
 pub const USAGE: u8 = 2;
 

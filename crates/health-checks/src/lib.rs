@@ -60,7 +60,7 @@
 //! use std::time::Duration;
 //! use health_checks::gauge;
 //!
-//! let day = Duration::from_secs(24 * 3600);
+//! let day = Duration::from_hours(24);
 //! let age = || Ok(std::fs::metadata("/backups/latest")?.modified()?.elapsed()?);
 //! let check = gauge("backup-age", age).limits(day, 2 * day);
 //! ```

@@ -248,7 +248,7 @@ impl From<NtpDriftCheck> for Registration {
         Registration::new(NAME, check)
             .description("drift of the clock against NTP servers")
             .min_interval(MIN_INTERVAL)
-            .interval(Duration::from_secs(5 * 60))
+            .interval(Duration::from_mins(5))
             .jitter(Duration::from_secs(30))
             .timeout(Duration::from_secs(5))
     }

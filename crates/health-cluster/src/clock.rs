@@ -142,7 +142,7 @@ mod tests {
         let arguments = ["--map-root-user", "--fork", "--time", "--boottime=172800"];
         let test = "clock::tests::the_time_in_which_the_machine_was_suspended_counts";
         alone_or_skip(Need::TimeNamespace, "unshare", &arguments, test, || {
-            assert!(Clock::new().now() > Duration::from_secs(86_400));
+            assert!(Clock::new().now() > Duration::from_hours(24));
         });
     }
 }

@@ -144,7 +144,7 @@ async fn exchange_with_peers(
     let mut ticks = interval(shared.timings.interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
-    for round in 1.. {
+    for round in 1..=usize::MAX {
         ticks.tick().await;
         let has_store = shared.lock().store_failure.is_none();
         let me = shared.next_heartbeat();

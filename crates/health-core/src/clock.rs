@@ -27,7 +27,7 @@ impl Clock {
 
     /// The instant of `moment`. Far ones are capped at a century, which no timer outlives.
     pub(crate) fn instant(self, moment: Moment) -> Instant {
-        const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+        const CENTURY: Duration = Duration::from_hours(100 * 365 * 24);
         self.origin + Duration::from_nanos(moment.0).min(CENTURY)
     }
 

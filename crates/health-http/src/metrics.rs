@@ -116,12 +116,12 @@ fn read_samples(node: &WeakHealth, name: &str) -> Vec<MetricSample> {
     let metric = collect_weak(node)
         .into_iter()
         .find(|metric| metric.name == name);
-    metric.map(|metric| metric.samples).unwrap_or_default()
+    metric.map_or_default(|metric| metric.samples)
 }
 
 /// A node that was dropped has no metrics.
 fn collect_weak(node: &WeakHealth) -> Vec<Metric> {
-    node.upgrade().as_ref().map(collect).unwrap_or_default()
+    node.upgrade().as_ref().map_or_default(collect)
 }
 
 /// Calls `update` now, then periodically, and a last time after the node is dropped.

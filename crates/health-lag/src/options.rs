@@ -24,12 +24,12 @@ use crate::name::valid_name;
 /// use std::time::Duration;
 /// use health_lag::{LagMonitor, LagOptions};
 ///
-/// let delayed = LagOptions::new().warning(Duration::from_secs(65 * 60)).critical(Duration::from_secs(90 * 60));
+/// let delayed = LagOptions::new().warning(Duration::from_mins(65)).critical(Duration::from_mins(90));
 /// let options = LagOptions::new().critical(Duration::from_secs(20)).for_follower("delayed-1h", delayed);
 /// # let health = health_core::Health::new();
 /// let monitor = LagMonitor::with_options(&health, options)?;
 /// let status = monitor.register_follower("delayed-1h")?.status().unwrap();
-/// assert_eq!(status.critical, Duration::from_secs(90 * 60));
+/// assert_eq!(status.critical, Duration::from_mins(90));
 /// # Ok::<(), health_lag::LagError>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use crate::name::valid_name;
 use crate::options::LagOptions;
 
 /// The longest time that an option accepts: 10 years.
-const MAX_DURATION: Duration = Duration::from_secs(24 * 3_653 * 3_600);
+const MAX_DURATION: Duration = Duration::from_hours(87672);
 
 /// The values of [`LagOptions`] that are in effect.
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ impl LagPolicy {
             silence: options.silence.unwrap_or(Duration::from_secs(10)),
             cooldown: options.cooldown.unwrap_or(Duration::from_secs(60)),
             horizon: options.horizon.unwrap_or(Duration::from_secs(60)),
-            retention: options.retention.unwrap_or(Duration::from_secs(5 * 60)),
+            retention: options.retention.unwrap_or(Duration::from_mins(5)),
             delay: Duration::ZERO,
         };
         policy.validate().map(|()| policy)

@@ -13,7 +13,7 @@ use redis::InfoDict;
 /// because an unready service may write nothing, so that only the expiry makes it ready again.
 const OUT_OF_MEMORY_TIME: Duration = Duration::from_secs(60);
 /// How long a `READONLY` error counts.
-const READ_ONLY_TIME: Duration = Duration::from_secs(5 * 60);
+const READ_ONLY_TIME: Duration = Duration::from_mins(5);
 
 /// What a run has found out about a server.
 #[derive(Clone, Debug, Default)]

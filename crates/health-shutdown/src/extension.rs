@@ -35,7 +35,7 @@ impl Extension for ShutdownExtension {
         let report = shutdown.report();
         let report = report.as_ref();
         let phase = report.and_then(|report| report.phase);
-        let elapsed = report.map(|report| report.elapsed).unwrap_or_default();
+        let elapsed = report.map_or_default(|report| report.elapsed);
         let steps_left = report.map_or(0, ShutdownReport::steps_left);
         let phases = Phase::ALL
             .iter()

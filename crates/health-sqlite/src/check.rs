@@ -66,8 +66,8 @@ const MAX_UNLOCKED_READS: usize = 10;
 ///     .named("sqlite-damage")
 ///     .interval(Duration::from_secs(3600))
 ///     // An unhealthy check is retried sooner, and each run reads the whole file.
-///     .min_interval(Duration::from_secs(15 * 60))
-///     .timeout(Duration::from_secs(5 * 60));
+///     .min_interval(Duration::from_mins(15))
+///     .timeout(Duration::from_mins(5));
 /// ```
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]

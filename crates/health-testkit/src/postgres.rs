@@ -183,8 +183,7 @@ fn serve(data: &Path, port: u16) -> Command {
 /// Debian does not have the programs of the server in `PATH`.
 fn debian_program(name: &str) -> PathBuf {
     let mut versions: Vec<PathBuf> = std::fs::read_dir("/usr/lib/postgresql")
-        .map(|entries| entries.map(|entry| entry.unwrap().path()).collect())
-        .unwrap_or_default();
+        .map_or_default(|entries| entries.map(|entry| entry.unwrap().path()).collect());
     versions.sort();
     versions
         .iter()

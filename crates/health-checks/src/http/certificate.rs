@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn days_are_rounded_down() {
-        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(2400 * 3_600);
+        let now = SystemTime::UNIX_EPOCH + Duration::from_hours(2400);
         for (seconds, days) in [
             (86_400 * 103, 3.0),
             (86_400 * 103 - 1, 2.9),

@@ -310,7 +310,7 @@ mod tests {
         }
 
         let (certificate, now) = certificate_for(0);
-        let outcome = check.outcome(&certificate, now + Duration::from_secs(36 * 3_600));
+        let outcome = check.outcome(&certificate, now + Duration::from_hours(36));
         assert_eq!(
             outcome.message(),
             "certificate of x.example:443 expired 1.5 days ago"

@@ -17,7 +17,7 @@ use crate::validation::{Validated, Validation, require};
 const NAME: &str = "rate";
 const WINDOW: Duration = Duration::from_secs(60);
 const MIN_WINDOW: Duration = Duration::from_secs(1);
-const MAX_WINDOW: Duration = Duration::from_secs(24 * 3600);
+const MAX_WINDOW: Duration = Duration::from_hours(24);
 const MAX_INTERVAL: Duration = Duration::from_secs(15);
 /// With fewer samples, a single error would be more than 5 %.
 const MIN_SAMPLES: u32 = 20;
@@ -59,7 +59,7 @@ const LATENCY_LIMITS: StatusLimits = StatusLimits::rising(1.0, 5.0);
 /// use health_checks::passive::RateCheck;
 /// use health_core::Health;
 ///
-/// let check = RateCheck::with_window(Duration::from_secs(5 * 60))
+/// let check = RateCheck::with_window(Duration::from_mins(5))
 ///     .limits(0.02, 0.2)
 ///     .response_time_limits(0.99, Duration::from_millis(250), Duration::from_secs(2));
 /// let health = Health::new();

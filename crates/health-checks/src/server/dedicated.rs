@@ -265,7 +265,7 @@ impl<C> Idle<C> {
     /// Keeps the old connections, unless logins have been rejected for too long.
     fn record_rejection(&mut self, error: ServerError) -> Result<(), ServerError> {
         let earlier = self.rejected_login.take();
-        let mut period = earlier.map(|earlier| earlier.period).unwrap_or_default();
+        let mut period = earlier.map_or_default(|earlier| earlier.period);
         if !period.tolerates(self.attempted) {
             self.connections.clear();
             return Err(error);

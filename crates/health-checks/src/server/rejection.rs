@@ -12,7 +12,7 @@ use super::error::{ErrorKind, ServerError};
 
 /// How long the open connections count while logins are rejected. It is the default lifetime of a
 /// connection in an sqlx pool, so by then a service with such a pool cannot query either.
-pub(super) const MAX_REJECTION_TIME: Duration = Duration::from_secs(30 * 60);
+pub(super) const MAX_REJECTION_TIME: Duration = Duration::from_mins(30);
 
 impl ServerError {
     /// Whether the server has turned a new login away, and may still serve its open connections.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::sntp::{ClockSample, SntpError};
 
 const PAUSE_AFTER_RATE_LIMIT: Duration = Duration::from_secs(3600);
-const PAUSE_AFTER_DENIAL: Duration = Duration::from_secs(24 * 3600);
+const PAUSE_AFTER_DENIAL: Duration = Duration::from_hours(24);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct History {

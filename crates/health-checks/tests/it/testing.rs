@@ -64,7 +64,7 @@ async fn no_order_of_faults_leaves_more_than_a_key() {
         faults.always(Fault::None);
     }
     assert!(check.run_now().await.is_healthy());
-    assert!(store.keys().is_empty());
+    assert_eq!(store.keys(), [""; 0]);
     check.stop().await;
 }
 
@@ -103,5 +103,5 @@ async fn a_delayed_value_shows_when_it_is_due() {
     assert_eq!(store.get("k").await.unwrap().unwrap(), b"new");
     store.delete("k").await.unwrap();
     assert_eq!(store.get("k").await.unwrap(), None);
-    assert!(store.keys().is_empty());
+    assert_eq!(store.keys(), [""; 0]);
 }

@@ -533,7 +533,7 @@ async fn the_end_of_a_maintenance_is_shown() {
         let before = SystemTime::now() - Duration::from_secs(1);
         let end = field(node, &format!("{line} --for 30m"), "until");
         let start = humantime::parse_rfc3339(end.as_str().unwrap()).unwrap();
-        let start = start - Duration::from_secs(30 * 60);
+        let start = start - Duration::from_mins(30);
         assert!((before..=SystemTime::now()).contains(&start), "{end}");
 
         node.expect(

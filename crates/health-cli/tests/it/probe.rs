@@ -129,17 +129,17 @@ fn redirects_are_followed_as_by_kubernetes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn any_certificate_is_accepted() {
     let identity = self_signed("other.example");
-    let config = ServerConfig::builder_with_provider(Arc::new(
-        tokio_rustls::rustls::crypto::ring::default_provider(),
-    ))
-    .with_safe_default_protocol_versions()
-    .unwrap()
-    .with_no_client_auth()
-    .with_single_cert(
-        vec![CertificateDer::from_pem_slice(identity.certificate.as_bytes()).unwrap()],
-        PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).unwrap(),
-    )
-    .unwrap();
+    #[expect(deprecated, reason = "ring builds faster than aws-lc-rs")]
+    let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+    let config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(
+            vec![CertificateDer::from_pem_slice(identity.certificate.as_bytes()).unwrap()],
+            PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).unwrap(),
+        )
+        .unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {

@@ -39,6 +39,7 @@ fn file_option(option: &str, line: &str) -> (TempPath, String) {
 async fn tls_proxy(identity: &Identity, protocol: &str, backend: u16) -> u16 {
     let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).unwrap();
+    #[expect(deprecated, reason = "ring builds faster than aws-lc-rs")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

@@ -133,7 +133,7 @@ pub(super) fn append(
 
     for (number, action) in (next..=(segment + 1) * SEGMENT_LENGTH).zip(actions) {
         let last = segments.values().flatten().next_back();
-        let previous = last.map(|entry| entry.mac.clone()).unwrap_or_default();
+        let previous = last.map_or_default(|entry| entry.mac.clone());
         let mut entry = Entry {
             number,
             action,

@@ -25,7 +25,7 @@ const JOIN_INTERVALS: u32 = 5;
 const POLL_INTERVALS: u32 = 10;
 /// The setting of a member is removed when the member has been gone for this long, unless it has a
 /// later end.
-const EXPIRY: Duration = Duration::from_secs(60 * 60);
+const EXPIRY: Duration = Duration::from_hours(1);
 
 /// Applies the stored maintenance to a node that joins. The node is not ready until that is done,
 /// or the store has failed for some intervals.

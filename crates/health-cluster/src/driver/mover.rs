@@ -12,7 +12,7 @@ use crate::shared::Shared;
 pub(super) async fn run(shared: &Shared) {
     while let Some(epoch) = shared.leadership.next_term().await {
         let leader = shared.lock().leader.clone();
-        let earlier = leader.map(|(record, _)| record.moves).unwrap_or_default();
+        let earlier = leader.map_or_default(|(record, _)| record.moves);
         let mut mover = Mover {
             shared,
             epoch,

@@ -10,10 +10,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// How long a job fails before its first move.
-const FIRST_PATIENCE: Duration = Duration::from_secs(2 * 60);
-const MAX_PATIENCE: Duration = Duration::from_secs(24 * 3600);
+const FIRST_PATIENCE: Duration = Duration::from_mins(2);
+const MAX_PATIENCE: Duration = Duration::from_hours(24);
 /// The moves of a job are forgotten when it has worked this much longer than its timeout.
-pub(super) const RECOVERY: Duration = Duration::from_secs(10 * 60);
+pub(super) const RECOVERY: Duration = Duration::from_mins(10);
 
 /// The moves of the jobs that have not recovered since. It is a part of the lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

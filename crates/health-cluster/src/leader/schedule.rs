@@ -19,7 +19,7 @@ pub(crate) const MIN_STORED_PERIOD: Duration = MINUTE;
 const TOLERATED_LOSSES: u32 = 2;
 /// Longer than the 10 minutes after which the kubelet forgets the backoff of a container that has
 /// crashed.
-const LONG_PAUSE: Duration = Duration::from_secs(15 * 60);
+const LONG_PAUSE: Duration = Duration::from_mins(15);
 
 /// How an attempt has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

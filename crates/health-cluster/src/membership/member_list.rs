@@ -75,7 +75,7 @@ const FRESH_INTERVALS: u32 = 2;
 /// A member is silent after this many intervals without a heartbeat.
 const SILENT_INTERVALS: u32 = 5;
 /// A member is gone after this much absence.
-const GONE_AFTER: Duration = Duration::from_secs(10 * 60);
+const GONE_AFTER: Duration = Duration::from_mins(10);
 
 /// The other members. All times are by the clock of this member.
 #[derive(Debug)]

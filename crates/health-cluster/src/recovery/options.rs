@@ -91,7 +91,7 @@ impl Recovery {
             trigger,
             check,
             action: Box::new(action),
-            cooldown: Duration::from_secs(10 * 60),
+            cooldown: Duration::from_mins(10),
             timeout: Duration::from_secs(30),
             is_dry_run: false,
         }

@@ -14,7 +14,7 @@ use super::service::{Event, Harm, JobSpec, LEASE, MINUTE, REPLICAS, Service};
 use super::world::{Faults, SECOND, World};
 
 const HOUR: Duration = Duration::from_secs(3600);
-const PERIODS: [Duration; 3] = [Duration::from_secs(30), MINUTE, Duration::from_secs(86_400)];
+const PERIODS: [Duration; 3] = [Duration::from_secs(30), MINUTE, Duration::from_hours(24)];
 const HARMS: &[Harm] = &[
     Harm::Crash,
     Harm::Shutdown,
@@ -26,7 +26,7 @@ const GUILTY_TIMEOUTS: [Duration; 2] = [Duration::from_secs(240), Duration::from
 /// The time for restarts, elections and the rounds themselves.
 const RECOVERY: Duration = Duration::from_secs(600);
 /// The longest pause before the tenth loss.
-const MAX_PAUSE: Duration = Duration::from_secs(15 * 60);
+const MAX_PAUSE: Duration = Duration::from_mins(15);
 /// How often a job may harm a member in its first hour: at least until it is paused, and at most
 /// ten times.
 const HARMS_IN_AN_HOUR: RangeInclusive<usize> = 3..=10;

@@ -15,7 +15,7 @@ const LEASE: Duration = Duration::from_secs(4);
 const PERIOD: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// The faults are too short to cause a longer pause than this.
-const MAX_PAUSE: Duration = Duration::from_secs(8 * 60);
+const MAX_PAUSE: Duration = Duration::from_mins(8);
 /// The faults end after this many seconds.
 const FAULTS: u32 = 200;
 const KEY: &str = "job/import";

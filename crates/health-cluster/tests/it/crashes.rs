@@ -87,7 +87,7 @@ impl Service {
 
     async fn run_replica(self, number: usize, site: Arc<Site>) {
         let mut backoff = SECOND * 10;
-        for restarts in 0.. {
+        for restarts in 0..=u32::MAX {
             let suffix = if self.renames { restarts } else { 0 };
             let health = node(&format!("node-{number}-{suffix}"));
             let cluster = Cluster::join(&health, site.store.clone()).await.unwrap();

@@ -11,7 +11,7 @@ use super::{crash, field, node, table};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 
 /// Members with a nightly job. Hours count from the start of the test.
 struct Fleet {

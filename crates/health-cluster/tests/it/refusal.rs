@@ -34,7 +34,7 @@ async fn a_failure_is_decided_on_though_the_store_refuses_writes() {
         store.set(fault);
         crate::crash(crashed).await;
         // After this time the leader deletes the record of the crashed member.
-        sleep(Duration::from_secs(11 * 60)).await;
+        sleep(Duration::from_mins(11)).await;
         db.set_unhealthy("no route");
         sleep(Duration::from_secs(5)).await;
         assert_eq!(leader.check_state("db").unwrap().reason(), reason);

@@ -17,8 +17,8 @@ use super::{assert_degraded, assert_healthy, crash, node};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
-const PERIOD: Duration = Duration::from_secs(20 * 60);
-const TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const PERIOD: Duration = Duration::from_mins(20);
+const TIMEOUT: Duration = Duration::from_mins(5);
 
 /// What a round does. Unless it hangs, it first works for two minutes.
 #[derive(Clone, Copy)]

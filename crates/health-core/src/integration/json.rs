@@ -128,11 +128,7 @@ impl<'a> CheckJson<'a> {
                 None => Cow::Borrowed(&check.message),
             },
             reason: check.problem(),
-            details: check
-                .details
-                .as_deref()
-                .map(Cow::Borrowed)
-                .unwrap_or_default(),
+            details: check.details.as_deref().map_or_default(Cow::Borrowed),
             details_dropped: Some(check.details_dropped).filter(|dropped| *dropped > 0),
             impact: check.spec.impact,
             cause: check.cause,

@@ -29,7 +29,7 @@ async fn values_are_kept_by_a_lease_and_deleted() {
         store.delete("probe").await.unwrap();
         store.delete("probe").await.unwrap();
         assert_eq!(store.get("probe").await.unwrap(), None);
-        assert!(other.leases().await.unwrap().leases().is_empty());
+        assert_eq!(other.leases().await.unwrap().leases(), []);
     }
 }
 
@@ -99,7 +99,7 @@ fn many_values_leak_nothing() {
             let mut other = client(&server).await;
             let store = EtcdKeyValue::connect(&endpoint(&server)).unwrap();
             leaks_nothing(KeyValueCheck::new(store)).await;
-            assert!(other.leases().await.unwrap().leases().is_empty());
+            assert_eq!(other.leases().await.unwrap().leases(), []);
         });
     });
 }

@@ -27,7 +27,7 @@ use crate::{clock, response};
 const MAX_BODY: usize = 512 * 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shorter than the maximum age of a connection, so that the client gets a response.
-const COMMAND_TIMEOUT: Duration = Duration::from_secs(4 * 60);
+const COMMAND_TIMEOUT: Duration = Duration::from_mins(4);
 const MAX_RUNNING: usize = 32;
 /// Further commands of viewers wait. They share the connection to the store with the member's
 /// heartbeats.

@@ -36,7 +36,7 @@ impl Default for Limits {
         Self {
             connections: 512,
             header_timeout: Duration::from_secs(5),
-            max_age: Duration::from_secs(5 * 60),
+            max_age: Duration::from_mins(5),
             idle_timeout: Duration::from_secs(60),
             write_timeout: Duration::from_secs(10),
             close_timeout: Duration::from_millis(500),

@@ -230,7 +230,7 @@ impl Follower {
             UnprovableLag::check_data(&status)?;
         }
         let name = self.name();
-        let report_interval = last.map(|last| last.report_interval).unwrap_or_default();
+        let report_interval = last.map_or_default(|last| last.report_interval);
         let patience = timeout.max(report_interval.saturating_add(GRACE));
 
         // A follower that does not respond may restart at an earlier position. One that is ahead

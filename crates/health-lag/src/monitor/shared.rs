@@ -138,7 +138,7 @@ impl Shared {
             name: Arc::clone(&name),
             leader,
             policy: Arc::clone(policy),
-            claim: claim.cloned().map(OnceLock::from).unwrap_or_default(),
+            claim: claim.cloned().map_or_default(OnceLock::from),
             state: Mutex::new(Some(state)),
         });
         registry.followers.insert(name, Arc::clone(&entry));

@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn times_stay_precise_after_a_year() {
-        let year = Duration::from_secs(365 * 24 * 3_600);
+        let year = Duration::from_hours(8760);
         let late = [0, 10_250, 20_500].map(|millis| year + Duration::from_millis(millis));
         assert_eq!(times_after(&[&[Duration::ZERO], &late[..]].concat()), late);
     }

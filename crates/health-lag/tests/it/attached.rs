@@ -129,5 +129,5 @@ fn a_refused_monitor_leaves_the_node_unchanged() {
     LagMonitor::with_check(&health, LagOptions::default(), |check| check.tag("")).unwrap_err();
     LagMonitor::new(&health).unwrap();
     assert_eq!(LagMonitor::new(&health).unwrap_err(), LagError::Duplicate);
-    assert!(!extension_metrics(&health).is_empty());
+    assert_ne!(extension_metrics(&health), []);
 }

@@ -31,7 +31,7 @@ async fn the_section_shows_the_followers() {
         "{:?}",
         row()
     );
-    sleep(Duration::from_secs(2 * 60)).await;
+    sleep(Duration::from_mins(2)).await;
     assert_eq!(row().status, Some(CheckStatus::Unhealthy), "silent");
     assert!(
         row().message.starts_with("no sample for"),

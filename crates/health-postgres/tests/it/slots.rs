@@ -34,8 +34,8 @@ pub(crate) async fn start_with_logical_log() -> Server {
 /// Limits that no lag of a test reaches.
 fn out_of_reach() -> LagOptions {
     LagOptions::new()
-        .warning(Duration::from_secs(10 * 60))
-        .critical(Duration::from_secs(20 * 60))
+        .warning(Duration::from_mins(10))
+        .critical(Duration::from_mins(20))
         .silence(WAIT_LIMIT)
 }
 

@@ -11,7 +11,7 @@ use super::policy::CriticalPolicy;
 
 /// After a veto the guards are asked again after this time, which doubles with each further veto.
 pub(super) const FIRST_RETRY: Duration = Duration::from_secs(5);
-const MAX_RETRY: Duration = Duration::from_secs(5 * 60);
+const MAX_RETRY: Duration = Duration::from_mins(5);
 
 /// A failing check that can begin a shutdown.
 #[derive(Clone, Debug)]

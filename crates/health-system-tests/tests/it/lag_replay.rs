@@ -296,15 +296,15 @@ fn conditions_and_levels_of_synthetic_traces() {
         )
     }));
     let back = good(&[], &back);
-    assert!(back[4]["conditions"].is_empty());
+    assert_eq!(back[4]["conditions"], "");
     assert_eq!(back[5]["conditions"], "reset");
-    assert!(back[9]["conditions"].is_empty());
+    assert_eq!(back[9]["conditions"], "");
 
     let silent = trace(&mut (0..10).chain(60..70).map(|t| (t, t, t)));
     let silent = good(&[], &silent);
     assert_eq!(silent[10]["conditions"], "no_data");
     assert_eq!(silent[10]["alerts"], "no_data:firing");
-    assert!(silent[11]["conditions"].is_empty());
+    assert_eq!(silent[11]["conditions"], "");
 
     let stop = trace(&mut (0..40).map(|t| (t, 100 * t, 100 * t.min(10))));
     let limit = good(&["--threshold", "10", "--horizon", "5"], &stop);

@@ -56,6 +56,7 @@ fn latest(bodies: &Receiver<String>) -> Samples {
 #[test]
 fn the_receiver_gets_the_series_of_the_endpoint() {
     // The exporter's HTTP client needs one if another crate has enabled its TLS.
+    #[expect(deprecated, reason = "ring builds faster than aws-lc-rs")]
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
     let runtime = Runtime::new().unwrap();
     let (url, bodies) = start_receiver(&runtime);

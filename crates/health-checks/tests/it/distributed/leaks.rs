@@ -20,6 +20,6 @@ fn putting_and_getting() {
     alone("distributed::leaks::putting_and_getting", || {
         let store = MemoryKeyValue::default();
         block_on(leaks_nothing(KeyValueCheck::new(store.clone())));
-        assert!(store.keys().is_empty());
+        assert_eq!(store.keys(), [""; 0]);
     });
 }

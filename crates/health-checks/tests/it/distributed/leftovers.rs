@@ -37,7 +37,7 @@ async fn the_key_of_a_dropped_run_is_deleted_by_the_next_run() {
 
         let state = check.run_now().await;
         assert!(state.is_healthy(), "{state:?}");
-        assert!(store.keys().is_empty());
+        assert_eq!(store.keys(), [""; 0]);
     }
     check.stop().await;
 }
@@ -78,7 +78,7 @@ async fn keys_that_cannot_be_deleted_do_not_add_up() {
 
         store.on_delete().always(Fault::None);
         assert!(check.run_now().await.is_healthy());
-        assert!(store.keys().is_empty());
+        assert_eq!(store.keys(), [""; 0]);
         check.stop().await;
     }
 }
@@ -108,7 +108,7 @@ async fn a_store_that_hangs_is_a_timeout_in_each_run() {
     }
     let state = check.run_now().await;
     assert!(state.is_healthy(), "{state:?}");
-    assert!(store.keys().is_empty());
+    assert_eq!(store.keys(), [""; 0]);
     check.stop().await;
 }
 

@@ -10,7 +10,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use super::{assert_healthy, assert_unhealthy, detail, nginx, run_once};
 use crate::authority::Identity;
 
-const DAY: Duration = Duration::from_secs(24 * 3_600);
+const DAY: Duration = Duration::from_hours(24);
 const OK: &str = "location / { return 200 ok; }";
 
 /// The subject or the issuer of certificates.

@@ -28,6 +28,7 @@ fn config(
     key: &str,
     clients: Arc<dyn ClientCertVerifier>,
 ) -> Arc<ServerConfig> {
+    #[expect(deprecated, reason = "ring builds faster than aws-lc-rs")]
     let provider = rustls::crypto::ring::default_provider();
     let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
@@ -106,6 +107,7 @@ async fn a_failed_handshake_is_excused_only_by_the_key_and_a_request_for_a_certi
     let mut roots = RootCertStore::empty();
     let root = CertificateDer::from_pem_slice(authority.root.as_bytes()).unwrap();
     roots.add(root).unwrap();
+    #[expect(deprecated, reason = "ring builds faster than aws-lc-rs")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let known = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
     let known = known.build().unwrap();

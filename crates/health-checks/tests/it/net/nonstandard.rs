@@ -94,6 +94,7 @@ async fn a_connection_that_ends_without_close_notify_ends_the_response() {
     let identity = authority.issue("localhost", 60);
     let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).unwrap();
+    #[expect(deprecated, reason = "ring builds faster than aws-lc-rs")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

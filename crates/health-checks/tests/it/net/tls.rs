@@ -227,6 +227,7 @@ async fn a_given_configuration_is_used() {
     let mut roots = rustls::RootCertStore::empty();
     let root = rustls::pki_types::CertificateDer::from_pem_slice(authority.root.as_bytes());
     roots.add(root.unwrap()).unwrap();
+    #[expect(deprecated, reason = "ring builds faster than aws-lc-rs")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

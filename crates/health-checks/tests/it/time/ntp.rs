@@ -15,7 +15,7 @@ use crate::support::block_on;
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Far more than a busy machine takes to answer.
 const DEGRADED: Duration = Duration::from_secs(60);
-const UNHEALTHY: Duration = Duration::from_secs(30 * 60);
+const UNHEALTHY: Duration = Duration::from_mins(30);
 
 fn drift(servers: &[FakeNtpServer]) -> Registration {
     NtpDriftCheck::new(servers.iter().map(|server| server.address.to_string()))
@@ -154,7 +154,7 @@ async fn after_a_kiss_of_death_the_server_is_not_queried() {
     for (code, minutes) in [(*b"RATE", 60), (*b"DENY", 24 * 60)] {
         let servers = start(&[Reply::Kiss(code)]);
         let check = drift(&servers)
-            .interval(Duration::from_secs(1000 * 3_600))
+            .interval(Duration::from_hours(1000))
             .jitter(Duration::ZERO);
         let monitored = Monitored::start(check);
         monitored.run_now().await;
@@ -187,7 +187,7 @@ async fn one_rate_limit_only_degrades_the_check() {
     ] {
         let replies = hours.iter().map(|(reply, _)| *reply);
         let servers = [FakeNtpServer::in_turn(replies.collect())];
-        let check = drift(&servers).min_interval(Duration::from_secs(1000 * 3_600));
+        let check = drift(&servers).min_interval(Duration::from_hours(1000));
         let monitored = Monitored::start(check);
 
         for (reply, status) in hours {
@@ -232,7 +232,7 @@ fn defaults_can_be_overridden() {
     let registration: Registration = NtpDriftCheck::new(["a"]).into();
     let spec = registration.spec();
     assert_eq!(spec.name(), "ntp-drift");
-    assert_eq!(spec.interval(), Duration::from_secs(5 * 60));
+    assert_eq!(spec.interval(), Duration::from_mins(5));
     assert_eq!(spec.timeout(), Duration::from_secs(5));
     assert_eq!(spec.jitter(), Duration::from_secs(30));
 

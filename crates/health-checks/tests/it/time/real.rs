@@ -43,7 +43,7 @@ fn answers(port: u16) -> bool {
 fn drift(server: &Server) -> Registration {
     let address = format!("127.0.0.1:{}", server.port);
     // Far more than a busy machine takes to answer.
-    let (degraded, unhealthy) = (Duration::from_secs(60), Duration::from_secs(30 * 60));
+    let (degraded, unhealthy) = (Duration::from_secs(60), Duration::from_mins(30));
     NtpDriftCheck::new([address])
         .limits(degraded, unhealthy)
         .timeout(Duration::from_secs(3))

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::get;
 
 const PAGE: &str = include_str!("../../../../../docs/formats.md");
-const LONG: Duration = Duration::from_secs(100 * 3_600);
+const LONG: Duration = Duration::from_hours(100);
 
 /// The cells of each row of the table under that line, without their marks.
 fn rows(title: &str) -> Vec<Vec<String>> {

@@ -101,7 +101,7 @@ async fn every_native_response_matches_the_schema() {
         }
         check_all(&service).await;
     }
-    tokio::time::advance(Duration::from_secs(30 * 3_600)).await;
+    tokio::time::advance(Duration::from_hours(30)).await;
     check_all(&service).await;
     health.begin_maintenance("reindexing");
     check_all(&service).await;

@@ -14,7 +14,7 @@ use super::{Watched, out_of_reach, start_with_logical_log};
 use crate::lag::write;
 use crate::{run, set};
 
-const HOUR: Duration = Duration::from_secs(60 * 60);
+const HOUR: Duration = Duration::from_hours(1);
 /// A new monitor waits this long for a consumer to confirm.
 const FIRST_REPORT: Duration = Duration::from_secs(16);
 

@@ -33,8 +33,7 @@ fn probe(exporter: &str, module: &str, node: &Node, path: &str) -> (String, Stri
         figures
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
-            .map(str::to_owned)
-            .unwrap_or_default()
+            .map_or_default(str::to_owned)
     };
     (figure("probe_success"), figure("probe_http_status_code"))
 }
