@@ -45,6 +45,7 @@ pub mod server;
 #[cfg(target_os = "linux")]
 pub mod shortage;
 pub mod skip;
+pub mod target;
 #[cfg(any(feature = "mysql", feature = "postgres"))]
 mod template;
 #[cfg(unix)]

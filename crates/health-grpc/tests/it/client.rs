@@ -12,20 +12,13 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn start(address: SocketAddr, method: &str, services: &[&str]) -> Self {
-        let test = std::env::current_exe().unwrap();
-        let python = test.ancestors().nth(3).unwrap().join("tools/bin/python3");
-        let mut child = Command::new(&python)
+        let mut child = Command::new(health_testkit::target::tool("python3"))
             .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/client.py"))
             .args([&address.to_string(), method])
             .args(services)
             .stdout(Stdio::piped())
             .spawn()
-            .unwrap_or_else(|error| {
-                panic!(
-                    "{}: {error}; run `cargo xtask ci test`, which installs it",
-                    python.display()
-                )
-            });
+            .unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
         Self { child, lines }
     }

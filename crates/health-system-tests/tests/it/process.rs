@@ -14,24 +14,12 @@ use std::time::{Duration, Instant};
 pub(crate) use health_testkit::harness::until;
 use health_testkit::server::Server;
 pub(crate) use health_testkit::server::signal;
+pub(crate) use health_testkit::target::example as binary;
 
 /// Long enough for the slowest machine; only a failing test reaches it.
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// The time between two evaluations of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-
-/// The binary of an example: `target/PROFILE/examples/NAME`. Tests are in `target/PROFILE/deps`.
-pub(crate) fn binary(name: &str) -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let profile = test.parent().and_then(std::path::Path::parent).unwrap();
-    let program = profile.join("examples").join(name);
-    assert!(
-        program.exists(),
-        "{} is missing; run `cargo build --workspace --examples --all-features`",
-        program.display()
-    );
-    program
-}
 
 /// Runs a node that is expected to end by itself.
 pub(crate) fn output(arguments: &[&str]) -> Output {

@@ -4,25 +4,13 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use health_testkit::server::free_port;
+pub(super) use health_testkit::target::tool;
 
 use crate::process::{Directory, until};
 
 /// A free loopback address, for programs that cannot select one themselves.
 pub(super) fn free_address() -> String {
     format!("127.0.0.1:{}", free_port())
-}
-
-/// The path of a tool that `cargo xtask` installs.
-pub(super) fn tool(name: &str) -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let target = test.ancestors().nth(3).unwrap();
-    let path = target.join("tools/bin").join(name);
-    assert!(
-        path.exists(),
-        "{} is missing; run `cargo xtask ci test`, which installs it",
-        path.display()
-    );
-    path
 }
 
 /// A running program. Its log is in the directory of the test.
