@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use health_checks::InvalidSettings;
 use health_checks::server::describe_parameter;
@@ -336,10 +335,6 @@ fn client_config(parameters: BTreeMap<String, String>) -> Result<Config, Invalid
     if !settings.is_empty() {
         config.options(config.get_options().unwrap_or_default().to_owned() + &settings);
     }
-    // The client reads libpq's milliseconds as seconds.
-    if let Some(&timeout) = config.get_tcp_user_timeout() {
-        config.tcp_user_timeout(Duration::from_millis(timeout.as_secs()));
-    }
     Ok(config)
 }
 
@@ -462,6 +457,8 @@ fn malformed() -> InvalidSettings {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
