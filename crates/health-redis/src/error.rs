@@ -13,7 +13,8 @@ use crate::NAME;
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
 pub(crate) fn server_error(error: RedisError) -> ServerError {
     if let Some(code) = error.code() {
-        return error_reply(code, error.detail().unwrap_or_default());
+        let is_auth = error.kind() == redis::ErrorKind::AuthenticationFailed;
+        return error_reply(code, error.detail().unwrap_or_default(), is_auth);
     }
     let kind = match error.kind() {
         _ if error.is_timeout() => ErrorKind::TimedOut(Stage::Query),
@@ -52,12 +53,14 @@ pub(crate) fn multiplexed_error(error: RedisError) -> ServerError {
     }
 }
 
-fn error_reply(code: &str, words: &str) -> ServerError {
+/// `is_auth` says that the server has sent the error in reply to `AUTH`.
+fn error_reply(code: &str, words: &str, is_auth: bool) -> ServerError {
     let words = without_arguments(words);
     let kind = match code {
         "NOAUTH" | "WRONGPASS" | "DENIED" => ErrorKind::Credentials,
         "NOPERM" => ErrorKind::Permission,
         "ERR" if words.starts_with("max number of clients") => ErrorKind::TooManyConnections,
+        _ if is_auth => ErrorKind::Credentials,
         _ => return ServerError::new(ErrorKind::Code(code.to_owned())).quoting(words),
     };
     ServerError::new(kind).quoting(format_args!("{code} {words}"))

@@ -101,7 +101,7 @@ async fn a_pool_that_can_grow_survives_a_changed_password() {
     let checks = [RedisCheck::new(pool.clone()).into()];
     let change = send(&server, CHANGE_PASSWORD);
     let take = async || take_all(async || pool.get().await, || pool.status().size).await;
-    pools_degrade_only_while_they_respond(checks, change, take, "authentication failed").await;
+    pools_degrade_only_while_they_respond(checks, change, take, "WRONGPASS").await;
 }
 
 /// Starts a server that also has a port for TLS. Returns the URL of that port too.
