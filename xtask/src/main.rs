@@ -51,8 +51,8 @@ enum Task {
     Soak,
     /// Test the engine with random schedules, or repeat one
     Simulate(simulate::Options),
-    /// Check packages, minimum versions, older Rust, each feature, other targets, Rocket and
-    /// recipes; publishes nothing
+    /// Check packages, minimum versions, each feature, other targets, Rocket and recipes; publishes
+    /// nothing
     ReleaseCheck(release::Options),
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use openraft::async_runtime::watch::{Watch, WatchReceiver};
+use openraft::membership::{NodeRole, RaftMembership};
 use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::{InstantOf, SerdeInstantOf};
 use openraft::vote::RaftTerm;
@@ -26,7 +27,7 @@ use crate::measure::source::{Expected, FollowerReading, LagSource, Readings, Sou
 ///
 /// A node that is not the leader reports no followers, so poll every node. The poll fails while the
 /// node is a candidate, and when it [may have lost its leadership](Self::silence). A follower that
-/// has never responded to the leader has no data, and one that no longer responds is stalled.
+/// has confirmed no entry to this leader has no data, and one that no longer responds is stalled.
 ///
 /// # Examples
 ///
@@ -99,33 +100,36 @@ fn readings<C: RaftTypeConfig>(
     };
 
     let age = |at: SerdeInstantOf<C>| now.saturating_duration_since(*at);
-    // The only voter is its own quorum, but its time advances only when a learner responds.
-    let quorum_age = if is_only_voter(metrics) {
-        Some(Duration::ZERO)
-    } else {
-        metrics.last_quorum_acked.map(age)
-    };
-    if quorum_age > Some(silence) {
-        return Err(SourceError::new(
-            "the raft leader has no response from a quorum, and may have lost its leadership",
-        ));
+    let followers = replication.iter().filter(|(id, _)| {
+        **id != metrics.id && receives_log(metrics.membership_config.membership(), id)
+    });
+    let quorum_age = metrics.last_quorum_acked.map(age);
+    // The time advances only with a response, so it stands still in a cluster of one.
+    if quorum_age > Some(silence) && replication.keys().any(|id| *id != metrics.id) {
+        return Err(SourceError::new(if is_only_voter(metrics) {
+            "no learner responds to the raft leader, or the leader sends no heartbeats"
+        } else {
+            "the raft leader has no response from a quorum, and may have lost its leadership"
+        }));
     }
 
     let leader = metrics.last_log_index;
     let term = metrics.current_term.as_u64();
     let epoch = term.ok_or_else(|| SourceError::new("the raft term does not fit in a `u64`"))?;
     let mut readings = Readings::new();
-    for (id, matched) in replication.iter().filter(|(id, _)| **id != metrics.id) {
+    for (id, matched) in followers {
         let responded_at = metrics.heartbeat.as_ref().and_then(|times| *times.get(id)?);
+        // A follower does not respond while it installs a snapshot.
+        let needs_snapshot = *matched < metrics.purged;
         let sample = match (leader, matched) {
             (Some(leader), Some(matched)) => Ok(Sample::new(leader, matched.index())
                 .epoch(epoch)
-                .stopped(responded_at.map(age) > Some(silence))
+                .stopped(responded_at.map(age) > Some(silence) && !needs_snapshot)
                 // Another leader may have taken writes since a quorum last confirmed this one.
                 .possible_lag(quorum_age.unwrap_or(Duration::MAX))
                 .waitable(false)),
             _ => Err(SourceError::new(
-                "the follower has not responded to this leader yet",
+                "the follower has not confirmed an entry of this leader yet",
             )),
         };
         let reading = FollowerReading::new(id.to_string(), sample);
@@ -136,6 +140,12 @@ fn readings<C: RaftTypeConfig>(
         Some(position) => readings.leader(position, epoch),
         None => readings,
     })
+}
+
+/// Whether the member is meant to have the log. A custom membership may have some that only vote.
+fn receives_log<M: RaftMembership>(membership: &M, id: &M::NodeId) -> bool {
+    let node = membership.get_node(id);
+    node.is_none_or(|node| node.role.contains(NodeRole::ReceiveLogs))
 }
 
 fn is_only_voter<C: RaftTypeConfig>(metrics: &RaftMetrics<C>) -> bool {
@@ -170,6 +180,7 @@ mod tests {
     use std::sync::Arc;
 
     use openraft::errors::Fatal;
+    use openraft::membership::NodeRef;
     use openraft::testing::log_id;
     use openraft::{Membership, StoredMembership};
 
@@ -228,7 +239,7 @@ mod tests {
             expected_sample().possible_lag(SECOND)
         );
         let error = four.sample.as_ref().unwrap_err();
-        assert!(error.message().contains("has not responded"), "{error}");
+        assert!(error.message().contains("has not confirmed"), "{error}");
     }
 
     #[test]
@@ -241,6 +252,7 @@ mod tests {
         for (changed, words) in [
             (read(LATE, |_| {}), "quorum"),
             (read(LATE, |metrics| set_voters(metrics, &[2])), "quorum"),
+            (read(LATE, |metrics| set_voters(metrics, &[1])), "learner"),
             (
                 change(|metrics| metrics.running_state = Err(Fatal::Panicked)),
                 "has stopped",
@@ -267,11 +279,57 @@ mod tests {
     }
 
     #[test]
-    fn the_only_voter_is_its_own_quorum() {
-        for (age, is_stopped) in [(SECOND, false), (LATE, true)] {
-            let readings = read(age, |metrics| set_voters(metrics, &[1])).unwrap();
-            let expected = expected_sample().possible_lag(Duration::ZERO);
-            assert_eq!(*first_sample(&readings), expected.stopped(is_stopped));
+    fn a_member_that_only_votes_is_no_follower() {
+        let voters = vec![BTreeSet::from([1, 2])];
+        let membership = WithWitness(Membership::new_with_defaults(voters, []));
+        assert!(receives_log(&membership, &1));
+        assert!(!receives_log(&membership, &2));
+    }
+
+    /// A membership in which node 2 only votes.
+    #[derive(Clone, Debug, Default, PartialEq, Eq)]
+    struct WithWitness(Plain);
+
+    type Plain = Membership<u64, ()>;
+
+    impl fmt::Display for WithWitness {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            self.0.fmt(f)
+        }
+    }
+
+    impl RaftMembership for WithWitness {
+        type NodeId = u64;
+        type Node = ();
+        type QuorumSet = <Plain as RaftMembership>::QuorumSet;
+        type Iter = <Plain as RaftMembership>::Iter;
+
+        fn get_node(&self, id: &u64) -> Option<NodeRef<'_, ()>> {
+            let mut node = RaftMembership::get_node(&self.0, id)?;
+            if *id == 2 {
+                node.role = NodeRole::Empty;
+            }
+            Some(node)
+        }
+
+        fn read_quorum_set(&self) -> Self::QuorumSet {
+            self.0.read_quorum_set()
+        }
+
+        fn write_quorum_set(&self) -> Self::QuorumSet {
+            self.0.write_quorum_set()
+        }
+
+        fn supports_direct_transition_to(&self, other: &Self) -> bool {
+            self.0.supports_direct_transition_to(&other.0)
+        }
+
+        fn node_ids(&self) -> Self::Iter {
+            self.0.node_ids()
+        }
+
+        fn joint_with(&self, goal: &Self) -> Self {
+            Self(self.0.joint_with(&goal.0))
         }
     }
 

@@ -17,7 +17,7 @@ use openraft::{Config, Raft};
 
 use monitored::{MonitoredFollower, has, is_normal};
 use network::Router;
-use store::Store;
+use store::{INSTALLATION, Store};
 
 openraft::declare_raft_types!(Types: D = u64, R = (), Node = ());
 
@@ -115,7 +115,7 @@ async fn followers_of_a_real_cluster() {
     assert!(sample.epoch > back.epoch);
     // A follower that has never answered this leader has no data.
     poll(second, first)
-        .unknown("has not responded to this leader yet")
+        .unknown("has not confirmed an entry of this leader yet")
         .await;
     router.reconnect(first);
     poll(second, first).caught_up().await;
@@ -213,24 +213,52 @@ async fn an_idle_follower_is_stalled_only_while_it_is_cut_off() {
     cut.becomes("the end of the stall", is_normal).await;
 }
 
-/// The only voter needs nobody's response, so a learner that fails says nothing about the leader.
 #[tokio::test(start_paused = true)]
-async fn the_only_voter_keeps_its_quorum() {
+async fn a_follower_that_installs_a_snapshot_has_not_stopped() {
+    let router = cluster().await;
+    let first = router.elect().await;
+    let (leader, one) = (router.node(first), first % 3 + 1);
+    let source = OpenraftLeader::new(leader.metrics()).silence(Duration::from_secs(1));
+    let follower = Polled::new(one.to_string(), source);
+    replicate(&leader, 5, one).await;
+    router.cut(one);
+    write(&leader, 20).await;
+    follower.sample("a stop", |sample| sample.stopped).await;
+
+    leader.trigger().snapshot().await.unwrap();
+    let wait = leader.wait(None);
+    let built = wait.metrics(|metrics| metrics.snapshot.is_some(), "a snapshot");
+    let snapshot = built.await.unwrap().snapshot;
+    let index = snapshot.unwrap().index();
+    leader.trigger().purge_log(index).await.unwrap();
+    wait.purged(snapshot, "a purged log").await.unwrap();
+    router.reconnect(one);
+    tokio::time::sleep(INSTALLATION / 2).await;
+    let sample = follower.sample("any sample", |_| true).await;
+    assert!(sample.behind() == 20 && !sample.stopped, "{sample:?}");
+    follower.caught_up().await;
+}
+
+/// If no learner of the only voter responds, the leader itself may hang.
+#[tokio::test(start_paused = true)]
+async fn a_learner_is_blamed_only_while_another_responds() {
     let router = cluster_of(&[1]).await;
     let leader = router.node(router.elect().await);
-    let source = || OpenraftLeader::new(leader.metrics()).silence(Duration::from_secs(1));
+    let source = OpenraftLeader::new(leader.metrics()).silence(Duration::from_secs(1));
+    let learner = Polled::new("2", source);
     tokio::time::sleep(Duration::from_secs(5)).await;
-    Polled::new("2", source()).unknown(MISSING).await;
+    learner.unknown(MISSING).await;
 
-    leader.add_learner(2, (), true).await.unwrap();
-    let learner = MonitoredFollower::new("2");
-    let _polling = learner.poll(source());
-    learner.becomes("a normal lag", is_normal).await;
+    for id in [2, 3] {
+        leader.add_learner(id, (), true).await.unwrap();
+    }
+    learner.caught_up().await;
+    leader.runtime_config().heartbeat(false);
+    learner.unknown("the leader sends no heartbeats").await;
+    leader.runtime_config().heartbeat(true);
+    learner.sample("a response", |sample| !sample.stopped).await;
     router.cut(2);
-    tokio::time::sleep(Duration::from_secs(5)).await;
-    let status = learner.status();
-    assert!(has(Condition::Stalled)(&status), "{status:?}");
-    assert!(!has(Condition::NoData)(&status), "{status:?}");
+    learner.sample("a stop", |sample| sample.stopped).await;
 }
 
 #[tokio::test(start_paused = true)]

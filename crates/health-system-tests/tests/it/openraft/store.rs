@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use futures_util::{Stream, TryStreamExt};
 use openraft::entry::RaftEntry;
@@ -18,6 +19,9 @@ use openraft::type_config::alias::{
 use openraft::{EntryPayload, StoredMembership};
 
 use super::Types;
+
+/// How long a node takes to install a snapshot.
+pub(super) const INSTALLATION: Duration = Duration::from_secs(10);
 
 type LogId = LogIdOf<Types>;
 
@@ -132,6 +136,7 @@ impl RaftStateMachine<Types> for Store {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, (): ()) -> io::Result<()> {
+        tokio::time::sleep(INSTALLATION).await;
         let mut state = self.state();
         state.applied = meta.last_log_id;
         state.membership = meta.last_membership.clone();
