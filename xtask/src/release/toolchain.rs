@@ -7,10 +7,13 @@ use xshell::{Cmd, Shell, cmd};
 
 /// The latest Rust for which conda-forge has the standard libraries of macOS and Windows.
 const CONDA_RUST: &str = "1.96.0";
+/// The features of the standard library that we use, and that are unstable in that Rust.
+const LATER_FEATURES: &str = "result_option_map_or_default";
 
 /// An installed toolchain.
-pub(super) struct Toolchain {
-    sysroot: PathBuf,
+pub(super) enum Toolchain {
+    Current,
+    Conda { sysroot: PathBuf },
 }
 
 impl Toolchain {
@@ -18,16 +21,19 @@ impl Toolchain {
     pub(super) fn ensure(sh: &Shell, home: &Path, targets: &[&str]) -> Result<Self> {
         let host = cmd!(sh, "rustc --print host-tuple").read()?;
         let all_targets = [&[host.as_str()], targets].concat();
-        let is_complete = |sysroot: &PathBuf| {
+        let is_complete = |sysroot: &Path| {
             let libraries = sysroot.join("lib/rustlib");
             let mut targets = all_targets.iter();
             targets.all(|target| libraries.join(target).exists())
         };
 
         let current = PathBuf::from(cmd!(sh, "rustc --print sysroot").read()?);
+        if is_complete(&current) {
+            return Ok(Self::Current);
+        }
         let sysroot = home.join(format!("rust-{CONDA_RUST}"));
-        if let Some(sysroot) = [current, sysroot.clone()].into_iter().find(is_complete) {
-            return Ok(Self { sysroot });
+        if is_complete(&sysroot) {
+            return Ok(Self::Conda { sysroot });
         }
 
         // The dependencies are a C compiler and its libraries, which the host already has.
@@ -50,14 +56,21 @@ impl Toolchain {
                 targets.join(" ")
             )
         })?;
-        Ok(Self { sysroot })
+        Ok(Self::Conda { sysroot })
     }
 
-    /// The `cargo check` command of this toolchain, which may be older than our `rust-version`.
+    /// The `cargo check` command of this toolchain.
     pub(super) fn check<'a>(&self, sh: &'a Shell) -> Cmd<'a> {
-        let sysroot = &self.sysroot;
-        cmd!(sh, "{sysroot}/bin/cargo check --quiet --keep-going")
-            .arg("--ignore-rust-version")
-            .env("RUSTC", sysroot.join("bin/rustc"))
+        let cargo = match self {
+            Self::Current => cmd!(sh, "cargo check"),
+            Self::Conda { sysroot } => cmd!(sh, "{sysroot}/bin/cargo check --ignore-rust-version")
+                .env("RUSTC", sysroot.join("bin/rustc"))
+                .env("RUSTC_BOOTSTRAP", "1")
+                .env(
+                    "RUSTFLAGS",
+                    format!("-Zcrate-attr=feature({LATER_FEATURES})"),
+                ),
+        };
+        cargo.args(["--quiet", "--keep-going"])
     }
 }
