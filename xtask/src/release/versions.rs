@@ -114,6 +114,7 @@ impl Project<'_> {
 
     fn manifest(&self, published: &[Package], pins: &Locked) -> Result<String> {
         let mut text = String::from("[workspace]\n[package]\nname = 'user'\nedition = '2024'\n");
+        writeln!(text, "[lints.cargo]\nunused_dependencies = 'allow'")?;
         writeln!(text, "[dependencies]")?;
         for (name, features) in &self.crates {
             writeln!(

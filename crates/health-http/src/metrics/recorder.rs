@@ -46,15 +46,13 @@ impl RecorderWarning {
 }
 
 fn has_recorder() -> bool {
-    #[cfg(feature = "metrics")]
-    if metrics::with_recorder(|recorder| is_installed(recorder)) {
-        return true;
-    }
-    #[cfg(feature = "metrics024")]
-    if metrics024::with_recorder(|recorder| is_installed(recorder)) {
-        return true;
-    }
-    false
+    let installed = [
+        #[cfg(feature = "metrics")]
+        metrics::with_recorder(|recorder| is_installed(recorder)),
+        #[cfg(feature = "metrics024")]
+        metrics024::with_recorder(|recorder| is_installed(recorder)),
+    ];
+    installed.contains(&true)
 }
 
 /// Whether `recorder` is the application's, and not the facade's placeholder.
