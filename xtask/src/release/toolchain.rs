@@ -68,7 +68,7 @@ impl Toolchain {
                 .env("RUSTC_BOOTSTRAP", "1")
                 .env(
                     "RUSTFLAGS",
-                    format!("-Zcrate-attr=feature({LATER_FEATURES})"),
+                    format!("-Zcrate-attr=feature({LATER_FEATURES}) -Aunused-features"),
                 ),
         };
         cargo.args(["--quiet", "--keep-going"])
