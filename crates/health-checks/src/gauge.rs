@@ -42,11 +42,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use health_connection::Validation;
+use health_connection::limits::{HumanNumber, StatusLimits};
 use health_core::integration::HumanDuration;
 use health_core::{BoxError, Outcome, Registration, Status, blocking_fn, check_fn};
 
-use crate::limits::{HumanNumber, StatusLimits};
-use crate::validation::{Validated, Validation};
+use crate::validation::Validated;
 
 /// Creates a check of the number that `read` returns.
 ///

@@ -88,7 +88,6 @@
         feature = "distributed",
         feature = "http",
         feature = "passive",
-        feature = "server",
         feature = "system",
         feature = "time"
     )),
@@ -98,9 +97,6 @@
 mod clock;
 mod endpoint;
 mod invalid;
-mod limits;
-mod resolver;
-mod single_flight;
 mod validation;
 
 #[cfg(feature = "distributed")]

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
+use health_connection::Resolver;
+use health_connection::limits::StatusLimits;
 use health_core::integration::text::trim;
 use health_core::integration::{HumanDuration, lock};
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
@@ -18,8 +20,6 @@ use self::history::History;
 use self::sntp::{ClockSample, SntpError};
 use crate::clock;
 use crate::endpoint::Endpoint;
-use crate::limits::StatusLimits;
-use crate::resolver::Resolver;
 
 const NAME: &str = "ntp-drift";
 const PORT: u16 = 123;
@@ -262,7 +262,7 @@ impl Check for NtpDriftCheck {
             Err(problem) => return Outcome::unhealthy(problem.clone()),
         };
 
-        let deadline = clock::shortly_before(clock::instant(), cx.deadline(), RESERVE);
+        let deadline = clock::shortly_before(clock::now(), cx.deadline(), RESERVE);
         let results = join_all(servers.iter().map(|server| server.query(deadline))).await;
         let names = servers.iter().map(|server| server.name.as_str());
         let excused: Vec<_> = servers.iter().filter_map(NtpServer::excused).collect();
@@ -304,12 +304,12 @@ impl NtpServer {
     }
 
     async fn query(&self, deadline: Instant) -> Result<ClockSample, SntpError> {
-        if lock(&self.history).is_paused(clock::instant()) {
+        if lock(&self.history).is_paused(clock::now()) {
             return Err(SntpError::Paused);
         }
 
         let result = sntp::query(&self.endpoint, &self.resolver, deadline).await;
-        lock(&self.history).record(&result, clock::instant());
+        lock(&self.history).record(&result, clock::now());
         result
     }
 

@@ -1,18 +1,7 @@
 //! Passes the first problem with a check's options to `Health::register`.
 
+use health_connection::Validation;
 use health_core::Registration;
-
-/// The first problem with the options of a check, if there is one.
-pub type Validation = Result<(), String>;
-
-/// Fails with `problem` unless `is_valid`.
-pub(crate) fn require(is_valid: bool, problem: impl Into<String>) -> Validation {
-    if is_valid {
-        Ok(())
-    } else {
-        Err(problem.into())
-    }
-}
 
 /// Attaches a [`Validation`] to a registration.
 pub(crate) trait Validated {

@@ -31,7 +31,7 @@ mod read;
 mod registry;
 mod runs;
 mod schedule;
-mod streak;
+pub(crate) mod streak;
 
 use std::sync::Arc;
 use std::time::SystemTime;

@@ -31,7 +31,7 @@ use tower::discover;
 use tower::load::Constant;
 use tower::util::BoxCloneSyncService;
 
-use health_checks::server::Resolver;
+use health_connection::Resolver;
 
 use crate::login;
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use health_checks::InvalidSettings;
-use health_checks::server::{Credentials, describe_parameter, split_urls};
 use health_checks::tls::{ClientCertificate, Tls};
+use health_connection::{Credentials, describe_parameter, split_urls};
 use health_core::integration::text::trim;
 use http::uri::Authority;
 use percent_encoding::percent_decode_str;

@@ -4,7 +4,7 @@ use std::error::Error as StdError;
 use std::iter::successors;
 
 use etcd_client::Error;
-use health_checks::server::{ErrorKind, ServerError, Stage};
+use health_connection::{ErrorKind, ServerError, Stage};
 use health_core::BoxError;
 use tonic::{Code, Status};
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Instant;
 
-use health_checks::server::{ErrorKind, Expectations, ServerError};
+use health_connection::{ErrorKind, Expectations, ServerError};
 
 use crate::connection::{ConnectionSource, TextRow, is_off};
 

@@ -4,7 +4,7 @@
 use std::str::FromStr;
 use std::time::Instant;
 
-use health_checks::server::ServerError;
+use health_connection::ServerError;
 
 use crate::connection::{ConnectionSource, TextRow, unexpected_answer};
 

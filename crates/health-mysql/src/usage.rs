@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use health_checks::server::{ConnectionUsage, LimitScope, ServerError};
+use health_connection::{ConnectionUsage, LimitScope, ServerError};
 
 use crate::availability::{Variables, optional_rows};
 use crate::connection::{ConnectionSource, ResultSet, unexpected_answer};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_nats::{ConnectOptions, ServerAddr};
 use futures_util::future::{Either, select};
-use health_checks::server::{Logins, ServerError, connect_to_any};
+use health_connection::{Logins, ServerError, connect_to_any};
 use tokio::time::sleep;
 
 use crate::connection::{Connection, is_connected};
@@ -113,7 +113,7 @@ impl NameConnector {
 mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use health_checks::server::{ErrorKind, on_response};
+    use health_connection::{ErrorKind, on_response};
     use tokio::time::timeout;
 
     use super::*;

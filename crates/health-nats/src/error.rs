@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::io;
 
 use async_nats::{ConnectError, ConnectErrorKind, PublishError, SubscribeError};
-use health_checks::server::{ErrorKind, ServerError, Stage};
+use health_connection::{ErrorKind, ServerError, Stage};
 use thiserror::Error;
 
 /// Why a message was not delivered.

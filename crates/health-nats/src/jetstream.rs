@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use async_nats::{Client, Request, RequestErrorKind};
-use health_checks::server::{ErrorKind, ServerError, Stage, within};
+use health_connection::{ErrorKind, ServerError, Stage, within};
 use serde_json::Value;
 
 use crate::connection::ConnectionSource;

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use health_checks::distributed::Warning;
-use health_checks::server::{self, ErrorKind, RejectionPeriod, ServerError};
+use health_connection::{ErrorKind, RejectionPeriod, ServerError};
 use health_core::BoxError;
 use health_core::integration::lock;
 
@@ -31,7 +31,8 @@ impl RejectedLogins {
             Err(error) => error,
         };
 
-        let is_tolerated = error.is_rejected_login() && lock(&self.0).tolerates(server::now());
+        let is_tolerated =
+            error.is_rejected_login() && lock(&self.0).tolerates(health_connection::now());
         if is_tolerated && is_responsive(source).await {
             return Err(Box::new(Warning(error.warning(NAME))));
         }

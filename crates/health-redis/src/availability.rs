@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use health_checks::server::{Assessment, DatabaseRole, ErrorKind, ServerError};
+use health_connection::{Assessment, DatabaseRole, ErrorKind, ServerError};
 use health_core::Status;
 use redis::{InfoDict, cmd};
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use health_checks::InvalidSettings;
-use health_checks::server::{ErrorKind, Resolver, ServerError, connect_to_any, describe_parameter};
 use health_checks::tls::Tls;
+use health_connection::{ErrorKind, Resolver, ServerError, connect_to_any, describe_parameter};
 use health_core::integration::login;
 use health_core::integration::text::trim;
 use redis::aio::{MultiplexedConnection, PubSub};

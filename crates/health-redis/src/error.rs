@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 use std::sync::Arc;
 
-use health_checks::server::{ErrorKind, ServerError, Stage};
+use health_connection::{ErrorKind, ServerError, Stage};
 use health_core::BoxError;
 use redis::RedisError;
 

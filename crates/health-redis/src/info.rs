@@ -1,6 +1,6 @@
 //! Reads what the server answers to `INFO`.
 
-use health_checks::server::{DatabaseRole, ErrorKind, ServerError};
+use health_connection::{DatabaseRole, ErrorKind, ServerError};
 use health_core::integration::to_f64;
 use redis::{FromRedisValue, InfoDict};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::distributed::KeyValue;
-use health_checks::server::{self, ErrorKind, PoolMonitor, ServerError};
+use health_connection::{ErrorKind, PoolMonitor, ServerError};
 use health_core::BoxError;
 use redis::{Cmd, FromRedisValue};
 
@@ -111,7 +111,7 @@ impl KeyValue for RedisKeyValue {
             return false;
         }
         let timeout = ServerError::new(ErrorKind::TimedOut(self.source.stage()));
-        let deadline = server::now() + DIAGNOSIS_TIMEOUT;
+        let deadline = health_connection::now() + DIAGNOSIS_TIMEOUT;
         let diagnosis = self.pool.run(deadline, ready(Err::<(), _>(timeout))).await;
         diagnosis.is_err_and(|error| *error.kind() == ErrorKind::PoolBusy)
     }

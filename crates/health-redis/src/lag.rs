@@ -32,7 +32,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
-use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
+use health_connection::{ErrorKind, ServerError, Stage, within};
 use health_core::integration::lock;
 use health_core::integration::text::trim;
 use health_lag::{
@@ -191,7 +191,7 @@ impl RedisReplica {
     /// Closes the connection to a promoted replica, whose address may have moved. This state can
     /// last, and a source is polled many times a second while callers wait, so the rate is limited.
     fn close_promoted(&self) {
-        let now = server::now();
+        let now = health_connection::now();
         let mut closed_at = lock(&self.closed_at);
         if closed_at.is_none_or(|last| now >= last + RECONNECT_INTERVAL) {
             *closed_at = Some(now);
@@ -291,7 +291,7 @@ pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Posi
 
 async fn query(source: &ConnectionSource) -> Result<InfoDict, SourceError> {
     let info = info(source, "replication");
-    let info = within(server::now() + TIMEOUT, Stage::Query, info).await;
+    let info = within(health_connection::now() + TIMEOUT, Stage::Query, info).await;
     info.map_err(source_error)?.map_err(source_error)
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use deadpool::managed::Manager as _;
 use deadpool_redis::Connection;
-use health_checks::server::{self, Login, Pool, ServerError, Stage, with_connection, within};
+use health_connection::{Login, Pool, ServerError, Stage, with_connection, within};
 
 use crate::error::{pool_error, pool_login_error, server_error};
 
@@ -41,7 +41,7 @@ impl Pool for SharedPool {
             async |connection: &mut Connection| redis::cmd("PING").exec_async(connection).await,
             Result::is_ok,
         );
-        let response = within(server::now() + timeout, Stage::Query, query).await?;
+        let response = within(health_connection::now() + timeout, Stage::Query, query).await?;
         response.map_err(server_error)
     }
 

@@ -134,7 +134,6 @@ pub(crate) fn error_count(info: &InfoDict, code: &str) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use health_checks::server;
 
     use super::*;
 
@@ -142,7 +141,7 @@ mod tests {
     /// counts the changes of a server with limited room. A `!` marks the runs in which the
     /// `refusal` counts.
     fn assert_runs(refusal: Refusal, runs: &str) {
-        let start = server::now();
+        let start = health_connection::now();
         let mut writes = RefusedWrites::default();
         for run in runs.split(' ') {
             let mut numbers = run.trim_end_matches('!').split(':').map(str::parse::<u64>);

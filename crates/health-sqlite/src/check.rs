@@ -6,9 +6,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use health_checks::server::{
-    self, ErrorKind, InFlight, Progress, ServerError, Stage, timed, within,
-};
+use health_connection::{ErrorKind, InFlight, Progress, ServerError, Stage, timed, within};
 use health_core::integration::{HumanDuration, lock};
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
 use sqlx::sqlite::SqliteConnectOptions;
@@ -162,7 +160,7 @@ impl SqliteCheck {
 
     fn locked(&self) -> Outcome {
         let progress = lock(&self.progress);
-        if progress.is_stuck(server::now()) {
+        if progress.is_stuck(health_connection::now()) {
             let time = HumanDuration(progress.timeout);
             Outcome::unhealthy(format!("the sqlite database has been locked for {time}"))
         } else {
@@ -182,7 +180,7 @@ impl From<SqliteCheck> for Registration {
 #[async_trait]
 impl Check for SqliteCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let start = server::now();
+        let start = health_connection::now();
         let run = async {
             // While the disk hangs, each run would occupy another thread.
             self.in_flight.wait().await;
@@ -191,7 +189,7 @@ impl Check for SqliteCheck {
             let run = Box::pin(async move { file.examine(deadline).await });
             self.in_flight.run(run).await
         };
-        let examined = within(server::deadline(cx), Stage::Query, run).await;
+        let examined = within(health_connection::deadline(cx), Stage::Query, run).await;
         let examined = examined.flatten();
         // Only runs in a row that find a lock count towards the progress timeout.
         match examined {
@@ -222,7 +220,7 @@ impl DatabaseFile {
     /// Reads the file without a lock if possible. A fault is reported only if a read with a lock
     /// confirms it.
     async fn examine(&self, deadline: Instant) -> Result<Examination, ServerError> {
-        let waits_until = server::now() + busy_timeout(deadline);
+        let waits_until = health_connection::now() + busy_timeout(deadline);
         let mut sizes = HashSet::new();
         let mut findings = Vec::new();
         let first_version = file_version(&self.path).await;
@@ -252,7 +250,7 @@ impl DatabaseFile {
 
             let version = file_version(&self.path).await;
             sizes.extend(version.map(|version| version.size));
-            let is_late = self.quick_check && server::now() >= waits_until;
+            let is_late = self.quick_check && health_connection::now() >= waits_until;
             if findings.len() < MAX_UNLOCKED_READS && !is_late {
                 continue;
             }
@@ -306,5 +304,5 @@ impl DatabaseFile {
 /// How long a step may wait for a lock, so that a lock that is held too long is reported as a lock,
 /// and not as a timeout.
 fn busy_timeout(deadline: Instant) -> Duration {
-    (deadline.saturating_duration_since(server::now()) / 2).min(MAX_BUSY_TIMEOUT)
+    (deadline.saturating_duration_since(health_connection::now()) / 2).min(MAX_BUSY_TIMEOUT)
 }

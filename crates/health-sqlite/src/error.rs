@@ -1,6 +1,6 @@
 //! What SQLite's errors mean.
 
-use health_checks::server::{ErrorKind, ServerError};
+use health_connection::{ErrorKind, ServerError};
 use sqlx::Error;
 
 pub(crate) fn sqlite_error(error: Error) -> ServerError {

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_checks::server::{self, ErrorKind, ServerError};
 use health_cluster::keys::ClusterName;
 use health_cluster::{Record, Records, Store, StoreError, Version};
+use health_connection::{ErrorKind, ServerError};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{ConnectOptions, Connection, Error, query_as, query_scalar, raw_sql};
 use tokio::sync::Mutex;
@@ -218,7 +218,7 @@ async fn connect(path: &Path) -> Result<SqliteConnection, StoreError> {
 
 /// Creates the table if it is missing. Refuses another program's file before it changes anything.
 async fn set_up(connection: &mut SqliteConnection) -> Result<(), StoreError> {
-    let deadline = server::now() + OPEN_TIMEOUT;
+    let deadline = health_connection::now() + OPEN_TIMEOUT;
     loop {
         match try_set_up(connection).await {
             Ok(None) => return Ok(()),
@@ -228,7 +228,7 @@ async fn set_up(connection: &mut SqliteConnection) -> Result<(), StoreError> {
                 return Err(refused(failure(observed, table)));
             }
             // SQLite does not wait for the lock that it needs to begin the write-ahead log.
-            Err(error) if is_busy(&error) && server::now() < deadline => {
+            Err(error) if is_busy(&error) && health_connection::now() < deadline => {
                 sleep(Duration::from_millis(10)).await;
             }
             Err(error) => return Err(store_error(error)),

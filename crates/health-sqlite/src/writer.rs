@@ -12,7 +12,6 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
-use health_checks::server;
 use health_core::integration::spawn_thread;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -52,7 +51,7 @@ pub(crate) async fn wait_for_access(path: &Path, deadline: Instant) -> io::Resul
             return Ok(Access::WithLock);
         };
         let access = writer.access(previous);
-        let has_waited = previous.is_some() && server::now() >= deadline;
+        let has_waited = previous.is_some() && health_connection::now() >= deadline;
         if access == Access::WithoutLock || has_waited {
             return Ok(access);
         }

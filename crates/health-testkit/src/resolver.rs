@@ -72,7 +72,7 @@ async fn run_all(checks: Vec<Registration>) {
     assert_eq!(
         count("health-blocking"),
         monitored.len(),
-        "each check resolves names by `health_checks::server::Resolver`: {threads:?}"
+        "each check resolves names by `health_connection::Resolver`: {threads:?}"
     );
     assert_eq!(count("tokio"), 0, "{threads:?}");
     for monitored in monitored {

@@ -16,16 +16,13 @@ const TESTKIT: &str = "health-testkit";
 /// Tests all crates together.
 const SYSTEM_TESTS: &str = "health-system-tests";
 
-/// What several crates of servers are built on.
-const SERVERS: &str = "health-sqlx";
-
-/// The layer of a crate in `crates/`: the core, the jobs, one crate for each server, and then the
-/// command.
+/// The layer of a crate in `crates/`: the core, the connections, the jobs, one crate for each
+/// server, and then the command.
 fn layer(name: &str) -> usize {
     match name {
         "health-core" => 0,
-        job if JOBS.contains(&job) => 1,
-        SERVERS => 2,
+        "health-connection" => 1,
+        job if JOBS.contains(&job) => 2,
         "health-cli" => 4,
         _ => 3,
     }
@@ -58,7 +55,7 @@ fn refusal(package: &Package, dependency: &Dependency) -> Option<&'static str> {
         return None;
     }
     let allowed = match (package.name.as_str(), on) {
-        (TESTKIT, on) => layer(on) < 2,
+        (TESTKIT, on) => layer(on) < 3,
         (_, TESTKIT) => dependency.kind == "dev",
         // Enables a feature for the tests of the crate.
         (name, on) if name == on => dependency.kind == "dev",

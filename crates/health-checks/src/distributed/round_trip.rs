@@ -4,13 +4,13 @@ use std::fmt;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
+use health_connection::Validation;
+use health_connection::limits::StatusLimits;
 use health_core::integration::{HumanDuration, millis};
 use health_core::{BoxError, CheckContext, Outcome, Status};
 use tokio::time::timeout_at;
 
 use crate::clock;
-use crate::limits::StatusLimits;
-use crate::validation::Validation;
 
 pub(super) const LIMITS: StatusLimits<Duration> =
     StatusLimits::rising(Duration::from_secs(1), Duration::MAX);

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant, SystemTime};
 
 use async_trait::async_trait;
+use health_connection::limits::StatusLimits;
+use health_connection::{Resolver, require};
 use health_core::integration::text::trim;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
@@ -14,11 +16,8 @@ use super::certificate::{Certificate, date, days_between, unix_time};
 use super::{chain, handshake};
 use crate::clock;
 use crate::endpoint::{Endpoint, Quoted, is_name};
-use crate::limits::StatusLimits;
 use crate::net::connect::{connect, deadline, failed};
-use crate::resolver::Resolver;
 use crate::tls::{self, Tls};
-use crate::validation::require;
 
 const NAME: &str = "certificate";
 /// Days. Certificates for 90 days are usually renewed 30 days before they expire, so with 21 days
@@ -200,7 +199,7 @@ fn is_about_dates(error: &io::Error) -> bool {
 #[async_trait]
 impl Check for CertificateCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let begin = clock::instant();
+        let begin = clock::now();
         let deadline = deadline(cx);
         let (presented, remote) = match self.handshake(&self.tls, deadline).await {
             Ok(handshake) => handshake,

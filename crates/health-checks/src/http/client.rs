@@ -11,6 +11,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
+use health_connection::Resolver;
 use health_core::integration::spawn_thread;
 use http_body_util::BodyExt as _;
 use reqwest::header::TRANSFER_ENCODING;
@@ -24,7 +25,6 @@ use tokio::time::timeout_at;
 use super::redirect;
 use crate::clock;
 use crate::net::connect::{RESERVE, resolve, timed_out};
-use crate::resolver::Resolver;
 use crate::tls::Tls;
 
 const AGENT: &str = concat!("health-checks/", env!("CARGO_PKG_VERSION"));
@@ -140,7 +140,7 @@ impl Client {
         if request.version() == Version::HTTP_2 {
             move_host_to_url(request)?;
         }
-        let now = clock::instant();
+        let now = clock::now();
         let connect_deadline = clock::shortly_before(now, deadline, RESERVE);
         let close = (CONNECTION, HeaderValue::from_static("close"));
         Ok(builder

@@ -4,6 +4,7 @@ use std::time::Instant;
 use std::{fmt, io};
 
 use async_trait::async_trait;
+use health_connection::{Validation, require};
 use health_core::integration::login;
 use health_core::integration::text::{BYTE_ORDER_MARK, trim};
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
@@ -17,7 +18,6 @@ use crate::clock;
 use crate::endpoint::is_name;
 use crate::net::connect::{deadline, failed};
 use crate::tls::{Tls, missing_provider};
-use crate::validation::{Validation, require};
 
 const NAME: &str = "http";
 /// The headers that the client sets itself.
@@ -381,7 +381,7 @@ impl Check for HttpCheck {
             Ok(exchange) => exchange,
             Err(problem) => return Outcome::unhealthy(problem.clone()),
         };
-        let begin = clock::instant();
+        let begin = clock::now();
         match exchange.fetch(deadline(cx)).await {
             Ok(response) => exchange
                 .outcome(&response)

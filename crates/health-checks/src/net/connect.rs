@@ -4,20 +4,20 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use health_connection::Resolver;
 use health_core::{CheckContext, Outcome};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout_at;
 
 use crate::clock;
 use crate::endpoint::Endpoint;
-use crate::resolver::Resolver;
 
 /// How much of a run's time is kept to report what it waited for.
 pub(crate) const RESERVE: Duration = Duration::from_millis(20);
 
 /// When a run stops waiting: shortly before its deadline, so that it can report what it waited for.
 pub(crate) fn deadline(cx: &CheckContext) -> Instant {
-    clock::shortly_before(clock::instant(), cx.deadline(), RESERVE)
+    clock::shortly_before(clock::now(), cx.deadline(), RESERVE)
 }
 
 pub(crate) fn timed_out(message: impl Into<String>) -> io::Error {
@@ -68,7 +68,7 @@ async fn try_in_turn(
 ) -> io::Result<(TcpStream, SocketAddr)> {
     let mut last_error = io::Error::other("the name has no address");
     for (tried, &address) in addresses.iter().enumerate() {
-        let now = clock::instant();
+        let now = clock::now();
         let left = u32::try_from(addresses.len() - tried).unwrap_or(u32::MAX);
         let share = now + deadline.saturating_duration_since(now) / left;
         let attempt = async {
@@ -114,9 +114,9 @@ mod tests {
         let _queued = TcpStream::connect(address).await.unwrap();
 
         tokio::time::pause();
-        let start = clock::instant();
+        let start = clock::now();
         let endpoint = Endpoint::parse("db:5432").unwrap();
-        let record = |_: &TcpSocket| ATTEMPTS.with_borrow_mut(|all| all.push(clock::instant()));
+        let record = |_: &TcpSocket| ATTEMPTS.with_borrow_mut(|all| all.push(clock::now()));
         let deadline = start + Duration::from_secs(6);
         let result = try_in_turn(&[address; 3], &endpoint, record, deadline).await;
 

@@ -4,6 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use health_connection::limits::StatusLimits;
+use health_connection::{Resolver, require};
 use health_core::integration::text::trim;
 use health_core::integration::to_f64;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
@@ -11,9 +13,6 @@ use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration
 use super::connect::{deadline, failed, resolve};
 use crate::clock;
 use crate::endpoint::{Quoted, is_name};
-use crate::limits::StatusLimits;
-use crate::resolver::Resolver;
-use crate::validation::require;
 
 const NAME: &str = "dns";
 /// The system's resolver requires a port; it does not matter here.
@@ -118,7 +117,7 @@ impl Check for DnsCheck {
             Err(problem) => return Outcome::unhealthy(problem.clone()),
         };
 
-        let begin = clock::instant();
+        let begin = clock::now();
         match resolve(&self.resolver, name, ANY_PORT, deadline(cx)).await {
             Ok(addresses) => {
                 let addresses: Vec<IpAddr> = addresses.iter().map(SocketAddr::ip).collect();

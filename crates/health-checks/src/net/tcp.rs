@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use health_connection::Resolver;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
 use tokio::net::TcpSocket;
 
 use super::connect::{connect, deadline, failed};
 use crate::clock;
 use crate::endpoint::Endpoint;
-use crate::resolver::Resolver;
 
 const NAME: &str = "tcp";
 
@@ -60,7 +60,7 @@ impl TcpCheck {
 #[async_trait]
 impl Check for TcpCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let begin = clock::instant();
+        let begin = clock::now();
         let endpoint = match &self.endpoint {
             Ok(endpoint) => endpoint,
             Err(problem) => return Outcome::unhealthy(problem.clone()),

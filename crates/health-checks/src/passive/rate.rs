@@ -5,14 +5,15 @@ use std::future::ready;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use health_connection::limits::{FRACTIONS, HumanNumber, StatusLimits, fine_percent};
+use health_connection::{Validation, require};
 use health_core::extension::Extension;
 use health_core::integration::{ExtensionState, HumanDuration, RequestStats, lock, millis, to_f64};
 use health_core::{CheckExt, Error, Health, Outcome, Registration, Status, check_fn};
 
 use super::sliding_window::{SampleStats, SlidingWindow};
 use crate::clock;
-use crate::limits::{FRACTIONS, HumanNumber, StatusLimits, fine_percent};
-use crate::validation::{Validated, Validation, require};
+use crate::validation::Validated;
 
 const NAME: &str = "rate";
 const WINDOW: Duration = Duration::from_secs(60);
@@ -313,7 +314,7 @@ pub struct RateRecorder {
 impl RateRecorder {
     fn new(window: Duration) -> Self {
         Self {
-            origin: clock::instant(),
+            origin: clock::now(),
             window: Arc::new(Mutex::new(SlidingWindow::new(window))),
         }
     }
@@ -331,7 +332,7 @@ impl RateRecorder {
     }
 
     pub(super) fn now(&self) -> Duration {
-        clock::instant().saturating_duration_since(self.origin)
+        clock::now().saturating_duration_since(self.origin)
     }
 }
 

@@ -5,6 +5,8 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use health_connection::Validation;
+use health_connection::limits::{FRACTIONS, HumanNumber, StatusLimits, percent};
 use health_core::integration::lock;
 use health_core::{CheckExt, Outcome, Registration};
 
@@ -12,8 +14,7 @@ use super::cgroup::{self, GroupCpuTime};
 use super::process;
 use super::schedule::system_check;
 use crate::clock;
-use crate::limits::{FRACTIONS, HumanNumber, StatusLimits, percent};
-use crate::validation::{Validated, Validation};
+use crate::validation::Validated;
 
 const NAME: &str = "cpu-usage";
 /// Shorter than that of the other system checks, because a mean over a minute hides most
@@ -293,7 +294,7 @@ mod tests {
 
     #[test]
     fn usage_is_measured_over_at_least_a_second() {
-        let start = clock::instant();
+        let start = clock::now();
         let mut meter = Meter::default();
 
         for (at_ms, cpu_ms, cores, used_percent) in [
@@ -330,7 +331,7 @@ mod tests {
     #[test]
     fn the_time_of_a_cgroup_counts_while_the_process_stays_in_it() {
         let sample = |process, group: Option<(&str, u64)>| Sample {
-            at: clock::instant(),
+            at: clock::now(),
             cpu_time: Duration::from_secs(process),
             group: group.map(|(directory, seconds)| GroupCpuTime {
                 directory: directory.into(),

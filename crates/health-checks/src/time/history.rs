@@ -83,7 +83,7 @@ mod tests {
             (Ok(sample), false),
             (Err(Denied), false),
         ] {
-            history.record(&result, clock::instant());
+            history.record(&result, clock::now());
             assert_eq!(history.is_excused(), is_excused, "{history:?}");
         }
     }

@@ -7,13 +7,13 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, Instant, SystemTime};
 
+use health_connection::Resolver;
 use thiserror::Error;
 use tokio::net::UdpSocket;
 use tokio::time::timeout_at;
 
 use crate::clock;
 use crate::endpoint::Endpoint;
-use crate::resolver::Resolver;
 
 const LENGTH: usize = 48;
 /// Version 4, from a client.
@@ -83,7 +83,7 @@ pub(super) async fn query(
     for (address, left) in addresses.iter().zip((1..=MAX_ADDRESSES).rev()) {
         // An address that does not answer leaves time for the next.
         let shares = u32::try_from(left.min(addresses.len())).unwrap_or(1);
-        let now = clock::instant();
+        let now = clock::now();
         let share = deadline.saturating_duration_since(now) / shares;
         result = query_address(*address, now + share).await;
         if !matches!(
@@ -102,7 +102,7 @@ async fn query_address(address: SocketAddr, deadline: Instant) -> Result<ClockSa
     let cookie = getrandom::u64().map_err(|error| SntpError::Unreachable(error.into()))?;
 
     let wall = clock::wall();
-    let begin = clock::instant();
+    let begin = clock::now();
     let result = socket.send(&request(cookie)).await;
     result.map_err(SntpError::Unreachable)?;
     let sent = Timestamp::from_system_time(wall);
@@ -116,7 +116,7 @@ async fn query_address(address: SocketAddr, deadline: Instant) -> Result<ClockSa
         let length = received.map_err(SntpError::Unreachable)?;
 
         // Measured by the monotonic clock, because the wall clock may be set during the query.
-        let now = wall + clock::instant().saturating_duration_since(begin);
+        let now = wall + clock::now().saturating_duration_since(begin);
         let answer = if length == LENGTH {
             read(&datagram, cookie, sent, Timestamp::from_system_time(now))
         } else {
@@ -345,7 +345,7 @@ mod tests {
 
         let server = Endpoint::new("localhost", port).unwrap();
         let resolver = Resolver::default();
-        let deadline = clock::instant() + Duration::from_secs(4);
+        let deadline = clock::now() + Duration::from_secs(4);
         let result =
             tokio::time::timeout(Duration::from_secs(3), query(&server, &resolver, deadline));
         assert!(result.await.is_err());

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use health_checks::server::{self, ErrorKind, ServerError, Stage, connect_to_any, within};
+use health_checks::server::{self, ErrorKind, ServerError, Stage, within};
+use health_connection::connect_to_any;
 use health_core::{
     Check, CheckContext, CheckExt, Health, Outcome, Probe, Registration, async_trait,
 };

@@ -18,6 +18,9 @@ use crate::model::status::{Probe, Status};
 /// The time between the starts of two failed runs, unless the check sets its own.
 const STEP: Duration = Duration::from_millis(2_500);
 
+/// A check gives up a twentieth of its timeout early, to report what it waited for.
+pub const REPORT_TIME_DIVISOR: u32 = 20;
+
 /// A run that has returned its result.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EndedRun {
@@ -116,8 +119,8 @@ impl FailureStreak {
     /// When the outage began that has failed a first run. An error may have ended the usual wait
     /// for a busy pool, and then that wait is no part of the outage.
     fn start_of_outage(self, spec: &Spec, run: EndedRun) -> Moment {
-        // The check of a server gives up a twentieth of its timeout early.
-        let has_timed_out = run.latency() >= spec.timeout / 20 * 19;
+        let report_time = spec.timeout / REPORT_TIME_DIVISOR;
+        let has_timed_out = run.latency() >= spec.timeout.saturating_sub(report_time);
         if has_timed_out {
             run.began
         } else {

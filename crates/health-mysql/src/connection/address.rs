@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use health_checks::InvalidSettings;
-use health_checks::server::describe_parameter;
 use health_checks::tls::rustls::RootCertStore;
 use health_checks::tls::{Tls, system_certificates};
+use health_connection::describe_parameter;
 use health_core::integration::text::trim;
 use health_core::integration::{login, pem};
 use mysql_async::{Opts, SslOpts, UrlError};

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{CustomClient, ErrorKind, Query, QueryResult, timed};
+use health_connection::{CustomClient, ErrorKind, Query, QueryResult, timed};
 use health_core::integration::error_chain;
 
 use super::{

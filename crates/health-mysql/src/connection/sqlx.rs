@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, Pool};
+use health_connection::{ErrorKind, Pool};
 
 use super::version::SharedPool;
 use super::version::sqlx::error::DatabaseError;

@@ -4,4 +4,4 @@
 #[path = "sqlx.rs"]
 mod pool;
 
-use health_sqlx::v08 as version;
+use health_connection::sqlx::v08 as version;

@@ -6,7 +6,7 @@
 
 use std::time::Instant;
 
-use health_checks::server::{ErrorKind, ServerError};
+use health_connection::{ErrorKind, ServerError};
 
 use super::{ConnectionSource, IN_TRANSACTION, Keep, NO_TABLE, NOT_PREPARABLE, Response};
 use crate::replication::is_mariadb;

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
-use health_checks::server;
 use health_core::integration::text::trim;
 use health_core::integration::{HumanDuration, lock};
 use health_lag::{
@@ -253,7 +252,7 @@ impl MysqlHeartbeat {
         previous: Option<Seen>,
         is_followed: bool,
     ) -> Result<(Seen, u64), SourceError> {
-        let started = server::now();
+        let started = health_connection::now();
         let read = self.table.read(&self.primary.source, primary.id);
         let written = query_leader(&self.name, read).await?;
         lock(&self.age).observe(primary.id, written.unwrap_or(0), started);
@@ -278,7 +277,7 @@ impl MysqlHeartbeat {
             written.unwrap_or(0)
         };
 
-        let now = server::now();
+        let now = health_connection::now();
         let unchanged = previous.filter(|seen| seen.last == last);
         let seen = Seen {
             primary_id: primary.id,
@@ -374,7 +373,8 @@ impl LagSource for MysqlHeartbeat {
         // The replica may lack every write after its heartbeat.
         let complete_until =
             applied.and_then(|heartbeat| lock(&self.age).complete_until(heartbeat));
-        let age = complete_until.map(|instant| server::now().saturating_duration_since(instant));
+        let age = complete_until
+            .map(|instant| health_connection::now().saturating_duration_since(instant));
         let age = age.filter(|_| doubt.is_none());
         let sample = seen.sample(applied, reports_distance);
         let sample = sample.map(|sample| {

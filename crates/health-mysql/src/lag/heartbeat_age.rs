@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn a_heartbeat_is_as_old_as_the_last_read_that_did_not_see_it() {
-        let origin = health_checks::server::now();
+        let origin = health_connection::now();
         let at = |second| origin + Duration::from_secs(second);
         let mut age = HeartbeatAge::default();
         for (case, second, primary_id, on_primary, applied, expected) in [

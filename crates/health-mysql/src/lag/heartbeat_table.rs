@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_checks::InvalidSettings;
-use health_checks::server::ErrorKind;
+use health_connection::ErrorKind;
 use health_lag::SourceError;
 
 use super::query::{explain, query, source_error, unexpected_answer, value, write};

@@ -3,7 +3,6 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use health_checks::server;
 use health_core::integration::lock;
 use health_lag::SourceError;
 
@@ -49,7 +48,7 @@ impl Primary {
 
     /// Returns whether a reconnect is due. If so, the next interval starts.
     fn start_reconnect(&self) -> bool {
-        let now = server::now();
+        let now = health_connection::now();
         let mut last = lock(&self.last_reconnect);
         let is_due = last.is_none_or(|last| now >= last + RECONNECT_INTERVAL);
         if is_due {

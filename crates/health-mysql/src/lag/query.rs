@@ -3,7 +3,7 @@
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use health_checks::server::{self, ServerError};
+use health_connection::ServerError;
 use health_lag::SourceError;
 
 use crate::NAME;
@@ -13,7 +13,7 @@ use crate::connection::{self, ConnectionSource, ResultSet};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn deadline() -> Instant {
-    server::now() + TIMEOUT
+    health_connection::now() + TIMEOUT
 }
 
 /// Runs `queries` with a deadline, and finds the reason if they wait for a pool in vain.
@@ -25,7 +25,7 @@ where
     F: Future<Output = Result<T, ServerError>>,
 {
     let deadline = deadline();
-    server::explain(source.pool(), deadline, queries(deadline)).await
+    health_connection::explain(source.pool(), deadline, queries(deadline)).await
 }
 
 pub(super) async fn query(source: &ConnectionSource, sql: &str) -> Result<ResultSet, SourceError> {

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_checks::{InvalidSettings, server};
+use health_checks::InvalidSettings;
 use health_core::BoxError;
 use health_core::integration::lock;
 use health_core::integration::text::trim;
@@ -211,7 +211,7 @@ impl MysqlReplica {
 
     /// The lag that the servers report, as far as it is plausible.
     fn reported_lag(&self, channel: &Channel, upstream: Option<&Channel>) -> Option<Duration> {
-        let now = server::now();
+        let now = health_connection::now();
         let own = lock(&self.reported).observe(channel, now);
         let mut reported_upstream = lock(&self.reported_upstream);
         own.max(upstream.and_then(|upstream| reported_upstream.observe(upstream, now)))

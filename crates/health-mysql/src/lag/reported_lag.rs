@@ -117,7 +117,7 @@ mod tests {
     type Poll = (u64, u64, u64, u64, u64);
 
     fn assert_lags(polls: &[Poll]) {
-        let origin = health_checks::server::now();
+        let origin = health_connection::now();
         let position = |offset| LogPosition {
             offset,
             ..LogPosition::default()

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use health_checks::server::ServerError;
+use health_connection::ServerError;
 use health_lag::SourceError;
 
 use super::query::{explain, source_error};

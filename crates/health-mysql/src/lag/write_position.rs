@@ -1,6 +1,5 @@
 //! The position that a replica must reach to have a committed write.
 
-use health_checks::server;
 use health_lag::{Position, SourceError};
 
 use super::mariadb_gtids::position;
@@ -76,5 +75,5 @@ pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Posi
         }
     };
     // A sample from before a reset of the binary log would seem to cover the position.
-    Ok(Position::new(written.count(), value(&row, 1)?).read_at(server::now()))
+    Ok(Position::new(written.count(), value(&row, 1)?).read_at(health_connection::now()))
 }

@@ -7,8 +7,8 @@ use std::fs;
 use std::path::Path;
 
 use health_checks::InvalidSettings;
-use health_checks::server::describe_parameter;
 use health_checks::tls::{ClientCertificate, Tls};
+use health_connection::describe_parameter;
 use health_core::integration::login;
 use health_core::integration::text::trim;
 use percent_encoding::percent_decode_str;

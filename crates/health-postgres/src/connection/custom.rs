@@ -8,7 +8,7 @@ use std::mem::take;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{CustomClient, ErrorKind, Query, QueryResult, ServerError, timed};
+use health_connection::{CustomClient, ErrorKind, Query, QueryResult, ServerError, timed};
 
 use super::{ConnectionSource, Executor, Response, ResultSet, Target, TextRow};
 

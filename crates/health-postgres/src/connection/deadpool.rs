@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use deadpool::managed::Manager as _;
 use deadpool_postgres::{ClientWrapper, Object, Pool, PoolError, TimeoutType};
-use health_checks::server::{
-    self, ErrorKind, Login, ServerError, Stage, query_after_wait, with_connection, within,
+use health_connection::{
+    ErrorKind, Login, ServerError, Stage, query_after_wait, with_connection, within,
 };
 use tokio_postgres::Client;
 
@@ -23,7 +23,7 @@ impl From<Pool> for ConnectionSource {
 #[async_trait]
 impl Executor for Pool {
     async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
-        let start = server::now();
+        let start = health_connection::now();
         let connection = within(deadline, Stage::Connect, self.get()).await;
         let connection = connection.map_err(|error| {
             let pool = self.status();
@@ -40,7 +40,7 @@ impl Executor for Pool {
         query_after_wait(start, deadline, query).await
     }
 
-    fn pool(&self) -> Option<Arc<dyn server::Pool>> {
+    fn pool(&self) -> Option<Arc<dyn health_connection::Pool>> {
         Some(Arc::new(SharedPool(self.clone())))
     }
 }
@@ -48,7 +48,7 @@ impl Executor for Pool {
 struct SharedPool(Pool);
 
 #[async_trait]
-impl server::Pool for SharedPool {
+impl health_connection::Pool for SharedPool {
     fn has_connections(&self) -> bool {
         self.0.status().size > 0
     }
@@ -59,7 +59,12 @@ impl server::Pool for SharedPool {
 
     async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
         let connection = self.0.get().await.map_err(pool_error)?;
-        let query = query_on(connection, PING, Target::Any, server::now() + timeout);
+        let query = query_on(
+            connection,
+            PING,
+            Target::Any,
+            health_connection::now() + timeout,
+        );
         query.await.map(drop)
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use health_checks::server::{ErrorKind, Pool};
+use health_connection::{ErrorKind, Pool};
 
 #[cfg(feature = "cluster")]
 use super::version;
@@ -63,7 +63,7 @@ mod connector {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use health_checks::server::{ServerError, Stage, timed};
+    use health_connection::{ServerError, Stage, timed};
 
     use super::version::raw_sql;
     use super::version::sqlx::{

@@ -1,6 +1,5 @@
 //! The position that a standby must reach to have a committed write.
 
-use health_checks::server;
 use health_lag::{Position, SourceError};
 
 use super::{TIMEOUT, leader, position, source_error, unexpected_answer};
@@ -60,7 +59,7 @@ pub async fn write_position(primary: impl Into<ConnectionSource>) -> Result<Posi
     // Unlike a poll, this does not log in separately to find out why the pool is slow. On a busy
     // service, each request would open such a connection.
     let response = primary
-        .query(SQL, Target::Primary, server::now() + TIMEOUT)
+        .query(SQL, Target::Primary, health_connection::now() + TIMEOUT)
         .await;
     let rows = response.map_err(source_error)?.rows;
     let [inserted, primary] = rows.as_slice() else {

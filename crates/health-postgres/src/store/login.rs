@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use health_checks::server::{self, ErrorKind, ServerError, Stage};
+use health_connection::{ErrorKind, ServerError, Stage};
 use health_core::integration::lock;
 use tokio::task::JoinSet;
 
@@ -41,7 +41,7 @@ impl LoginMonitor {
 
     /// Records that an open connection has responded, and starts a login if one is due.
     pub(super) fn record_response(&self) {
-        let now = server::now();
+        let now = health_connection::now();
         let mut attempts = lock(&self.attempts);
         if now < *attempts.latest.get_or_insert(now) + INTERVAL {
             return;

@@ -1,7 +1,7 @@
 //! The statement that creates the store's table, and what its errors mean.
 
-use health_checks::server::ServerError;
 use health_cluster::StoreError;
+use health_connection::ServerError;
 
 use super::{sqlstate, store_error};
 

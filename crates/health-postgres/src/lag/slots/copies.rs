@@ -63,13 +63,12 @@ impl TableCopy {
 
 #[cfg(test)]
 mod tests {
-    use health_checks::server;
 
     use super::*;
 
     #[test]
     fn a_copy_is_abandoned_after_ten_seconds_without_a_connection_or_a_new_attempt() {
-        let origin = server::now();
+        let origin = health_connection::now();
         let mut copy = None;
         for (event, second, position, is_connected, is_live) in [
             ("first seen", 0, 1, false, true),

@@ -6,7 +6,6 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use health_checks::server;
 use health_core::integration::lock;
 use health_lag::SourceError;
 use tokio::time::timeout;
@@ -82,7 +81,7 @@ impl LogAge {
                 continue;
             }
             let rows = query(source, sql, Target::Primary).await?;
-            let read_at = server::now();
+            let read_at = health_connection::now();
             for row in &rows {
                 let start: u64 = number(row, 0)?.ok_or_else(unexpected_answer)?;
                 let position: u64 = number(row, 1)?.ok_or_else(unexpected_answer)?;
@@ -151,7 +150,7 @@ mod tests {
     #[test]
     fn the_age_lies_between_the_neighboring_marks() {
         let secs = Duration::from_secs;
-        let read_at = server::now();
+        let read_at = health_connection::now();
         let marks = [(100, 900), (200, 60)].map(|(position, age)| Mark {
             position,
             age: secs(age),

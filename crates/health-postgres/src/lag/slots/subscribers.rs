@@ -16,7 +16,6 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use health_checks::server;
 use health_core::integration::{HumanDuration, catch_panic};
 use health_lag::{FollowerReading, SourceError};
 use tokio::sync::Mutex;
@@ -82,7 +81,7 @@ impl Proof {
             Self::Earlier { position, at } => {
                 *sample = sample
                     .contiguous(sample.applied.min(*position))
-                    .possible_lag(server::now().saturating_duration_since(*at));
+                    .possible_lag(health_connection::now().saturating_duration_since(*at));
             }
             Self::Missing(reason) => {
                 *sample = sample.copying(true);
@@ -120,7 +119,7 @@ impl Subscribers {
         primary: &Primary<'_>,
         slots: &[Slot<'a>],
     ) -> HashMap<&'a str, Proof> {
-        let read_at = server::now();
+        let read_at = health_connection::now();
         let mut subscribers = self.0.lock().await;
         let mut proofs = HashMap::new();
         if subscribers.is_empty() {
@@ -149,7 +148,7 @@ impl Subscribers {
             proofs.insert(slot.name, proof);
         }
 
-        let deadline = server::now() + PATIENCE;
+        let deadline = health_connection::now() + PATIENCE;
         for slot in started {
             if let Some(subscriber) = subscribers.get_mut(slot) {
                 proofs.insert(slot, subscriber.wait(deadline).await);
@@ -205,7 +204,7 @@ impl Subscriber {
         let position = slot.position.unwrap_or(0);
         let slot = slot.name.to_owned();
         self.running.spawn(async move {
-            let started = server::now();
+            let started = health_connection::now();
             let rows = query_subscriber(&source).await;
             let checked = rows.and_then(|rows| check_tables(&rows, &slot, &publications));
             let (proof, received) = match checked {
@@ -215,7 +214,7 @@ impl Subscriber {
             Outcome {
                 proof,
                 received,
-                latency: server::now().saturating_duration_since(started),
+                latency: health_connection::now().saturating_duration_since(started),
             }
         });
         true
@@ -234,7 +233,7 @@ impl Subscriber {
 
     fn record(&mut self, outcome: Outcome) {
         let has_failed = matches!(outcome.proof, Proof::Missing(_));
-        self.retry_at = has_failed.then(|| server::now() + RETRY_DELAY);
+        self.retry_at = has_failed.then(|| health_connection::now() + RETRY_DELAY);
         self.last = outcome.proof;
         self.received = outcome.received;
         self.is_prompt = outcome.latency < PATIENCE;

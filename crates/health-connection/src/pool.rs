@@ -13,9 +13,9 @@ use health_core::integration::catch_panic;
 use tokio::sync::Notify;
 use tokio::time::{sleep_until, timeout};
 
-use super::connection::QueryFuture;
-use super::error::{ErrorKind, ServerError, Stage, within};
 use crate::clock;
+use crate::error::{ErrorKind, ServerError, Stage, within};
+use crate::shared::QueryFuture;
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// After this time without a connection, a pool may be retrying a refused one.
@@ -103,7 +103,7 @@ impl SilentRetries {
 
 /// Why the queries of a run have failed.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     /// The server responds, but the pool has no free connection. The pool or the server is at its
     /// connection limit.
     PoolFull(ServerError),
@@ -114,7 +114,7 @@ pub(super) enum Failure {
 
 /// The login that a server has rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RejectedLogin {
+pub(crate) enum RejectedLogin {
     /// The pool had room for another connection, and tried to open it.
     OfPool,
     /// The pool was full, so [`diagnose`] logged in outside of it.
@@ -150,7 +150,7 @@ pub async fn explain<T>(
 /// Logs in at most once: when the queries are [late](until_late), or when the pool times out. The
 /// login gets the rest of the time, because the load that fills a pool also slows a login down.
 /// A failed login is ignored if the queries succeed. Cancel safe.
-pub(super) async fn diagnose<T>(
+pub(crate) async fn diagnose<T>(
     pool: &dyn Pool,
     deadline: Instant,
     queries: impl Future<Output = Result<T, ServerError>>,
@@ -182,9 +182,7 @@ pub(super) async fn diagnose<T>(
         ErrorKind::TimedOut(Stage::Pool) => retries.is_some() || pool.has_connections(),
         // If the pool's login has timed out by itself, ours would time out too. But the deadline
         // may have cut short a login that had only just begun.
-        ErrorKind::TimedOut(Stage::Connect) => {
-            clock::instant() >= deadline && pool.has_connections()
-        }
+        ErrorKind::TimedOut(Stage::Connect) => clock::now() >= deadline && pool.has_connections(),
         _ => false,
     };
     let login = if needs_login {
@@ -202,7 +200,7 @@ async fn until_late(pool: &dyn Pool, deadline: Instant) {
     if let Some(retries) = pool.silent_retries() {
         return retries.suspected.notified().await;
     }
-    let start = clock::instant();
+    let start = clock::now();
     sleep_until((start + deadline.saturating_duration_since(start) / 5).into()).await;
     if !pool.has_connections() {
         pending::<()>().await;
@@ -241,7 +239,7 @@ fn classify(
 ///
 /// The login fails, panics or times out.
 async fn finish_login(deadline: Instant, login: Login) -> Result<(), ServerError> {
-    let deadline = deadline.min(clock::instant() + LOGIN_TIMEOUT);
+    let deadline = deadline.min(clock::now() + LOGIN_TIMEOUT);
     #[allow(clippy::disallowed_methods, reason = "the deadline ends the task")]
     let task = tokio::spawn(catch_panic(move || within(deadline, Stage::Connect, login)));
     match task.await {
@@ -304,7 +302,7 @@ mod tests {
             assert!(!is_isolated(), "the log is broken");
             Ok(())
         };
-        let deadline = clock::instant() + LOGIN_TIMEOUT;
+        let deadline = clock::now() + LOGIN_TIMEOUT;
         let error = finish_login(deadline, Box::pin(login)).await.unwrap_err();
         assert!(error.to_string().ends_with("the login panicked"), "{error}");
     }
@@ -351,7 +349,7 @@ mod tests {
             (1, TimedOut(Connect), "hangs", Some(TimedOut(Connect)), 1),
             (6, TimedOut(Query), "responds", Some(TimedOut(Query)), 6),
         ] {
-            let start = clock::instant();
+            let start = clock::now();
             let queries = async {
                 sleep(Duration::from_secs(seconds)).await;
                 Err::<(), _>(ServerError::new(error.clone()))
@@ -365,7 +363,7 @@ mod tests {
                 Failure::PoolFull(_) | Failure::Rejected(..) => None,
                 Failure::Other(error) => Some(error.kind().clone()),
             };
-            let elapsed = (clock::instant() - start).as_secs();
+            let elapsed = (clock::now() - start).as_secs();
             assert_eq!((found, elapsed), (expected, ends_at), "{error:?} {server}");
         }
     }

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use health_core::integration::{Redaction, emit};
 
-use super::error::{ErrorKind, ServerError};
+use crate::error::{ErrorKind, ServerError};
 
 /// How long the open connections count while logins are rejected. It is the default lifetime of a
 /// connection in an sqlx pool, so by then a service with such a pool cannot query either.
-pub(super) const MAX_REJECTION_TIME: Duration = Duration::from_mins(30);
+pub(crate) const MAX_REJECTION_TIME: Duration = Duration::from_mins(30);
 
 impl ServerError {
     /// Whether the server has turned a new login away, and may still serve its open connections.
@@ -60,7 +60,7 @@ impl ServerError {
     }
 }
 
-pub(super) fn log_warning(warning: &str) {
+pub(crate) fn log_warning(warning: &str) {
     emit::warn!("{}", Redaction::default().line(warning));
 }
 
@@ -80,8 +80,8 @@ impl RejectionPeriod {
 
 #[cfg(test)]
 mod tests {
-    use super::super::error::Stage;
     use super::*;
+    use crate::error::Stage;
 
     #[test]
     fn any_error_of_a_login_but_an_outage_is_a_rejection() {

@@ -33,11 +33,11 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout, timeout_at};
 
-use super::error::{ErrorKind, ServerError, Stage};
-use super::pool::{Failure, Pool, RejectedLogin, diagnose};
-use super::progress::Progress;
-use super::rejection::RejectionPeriod;
 use crate::clock;
+use crate::error::{ErrorKind, ServerError, Stage};
+use crate::pool::{Failure, Pool, RejectedLogin, diagnose};
+use crate::progress::Progress;
+use crate::rejection::RejectionPeriod;
 use crate::validation::Validation;
 
 /// The mean time between pings, unless the progress timeout is shorter than its default.
@@ -250,7 +250,7 @@ impl PoolMonitor {
         let Some(pool) = &self.pool else {
             return queries.await;
         };
-        let start = clock::instant();
+        let start = clock::now();
         self.state.send_modify(|state| state.record_run(start));
         let failure = match diagnose(pool.as_ref(), deadline, queries).await {
             Ok(response) => {
@@ -270,7 +270,7 @@ impl PoolMonitor {
         let query_timeout = deadline.saturating_duration_since(start);
         let mut error = ServerError::new(ErrorKind::Other);
         self.state.send_modify(|state| {
-            error = state.record_failure(failure, query_timeout, clock::instant());
+            error = state.record_failure(failure, query_timeout, clock::now());
         });
         self.start_pings(pool);
         Err(error)
@@ -308,7 +308,7 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
     let mut pings = JoinSet::new();
     loop {
         let state = *receiver.borrow_and_update();
-        let Some(full) = state.due_ping(clock::instant()) else {
+        let Some(full) = state.due_ping(clock::now()) else {
             // The channel stays open, because this task has a sender.
             let _ = receiver.changed().await;
             continue;
@@ -340,10 +340,10 @@ async fn ping(pool: Arc<dyn Pool>, state: watch::Sender<State>, full: FullPool) 
 
     // A pool may test or open a connection while the ping waits, and that can hang.
     let limit = state.borrow().progress.timeout;
-    let start = clock::instant();
+    let start = clock::now();
     let response = catch_panic(|| timeout(limit, query)).await;
     if let Ok(Ok(Ok(()))) = response {
-        let latency = clock::instant().saturating_duration_since(start);
+        let latency = clock::now().saturating_duration_since(start);
         state.send_modify(|state| state.record_ping(latency));
     }
 }
@@ -355,8 +355,8 @@ mod tests {
     use async_trait::async_trait;
     use health_core::integration::is_isolated;
 
-    use super::super::pool::Login;
     use super::*;
+    use crate::pool::Login;
 
     const RUN: Duration = Duration::from_secs(5);
     const MINUTE: Duration = Duration::from_secs(60);
@@ -403,12 +403,12 @@ mod tests {
             sleep(RUN).await;
             Err::<(), _>(ServerError::new(error))
         };
-        let result = monitor.run(clock::instant() + RUN, query).await;
+        let result = monitor.run(clock::now() + RUN, query).await;
         result.unwrap_err().kind().clone()
     }
 
     async fn succeed(monitor: &PoolMonitor) {
-        let result = monitor.run(clock::instant() + RUN, async { Ok(()) }).await;
+        let result = monitor.run(clock::now() + RUN, async { Ok(()) }).await;
         result.unwrap();
     }
 
@@ -432,10 +432,10 @@ mod tests {
         for (queue, progress_timeout, pause) in [(32, 60, 0), (32, 60, 90), (302, 600, 0)] {
             let (mut monitor, _) = monitor(Duration::from_secs(queue));
             monitor.set_progress_timeout(Duration::from_secs(progress_timeout));
-            let start = clock::instant();
+            let start = clock::now();
             for _ in 0..300 {
                 let found = fail(&monitor, FULL).await;
-                let has_responded = clock::instant() - start > RUN + Duration::from_secs(queue);
+                let has_responded = clock::now() - start > RUN + Duration::from_secs(queue);
                 let expected = if has_responded {
                     ErrorKind::PoolBusy
                 } else {
@@ -486,7 +486,7 @@ mod tests {
             let (monitor, pool) = monitor(Duration::MAX);
             let reject = async || {
                 let query = async { Err::<(), _>(ServerError::new(REJECTED)) };
-                let result = monitor.run(clock::instant() + RUN, query).await;
+                let result = monitor.run(clock::now() + RUN, query).await;
                 result.unwrap_err().kind().clone()
             };
             succeed(&monitor).await;
@@ -513,7 +513,7 @@ mod tests {
             (unknown.clone(), Outside, [true, false]),
             (unknown, OfPool, [true, false]),
         ] {
-            let now = clock::instant();
+            let now = clock::now();
             let mut state = State::default();
             state.record_response();
 
@@ -529,7 +529,7 @@ mod tests {
     #[test]
     fn a_rejection_is_an_outage_while_the_pool_has_lost_its_database() {
         use ErrorKind::{DatabaseDenied, Ended, NoDatabase, PoolBusy};
-        let now = clock::instant();
+        let now = clock::now();
         let mut state = State::default();
         state.record_response();
 

@@ -15,9 +15,9 @@ use health_core::integration::{catch_panic, lock};
 use scopeguard::{ScopeGuard, guard};
 use tokio::task::JoinSet;
 
-use super::error::{ErrorKind, ServerError};
-use super::responses::{count_as_response, on_response};
 use crate::clock;
+use crate::error::{ErrorKind, ServerError};
+use crate::responses::{count_as_response, on_response};
 
 /// Runs logins, and keeps the last one whose call was cancelled. Dropping it aborts that login.
 #[derive(Debug)]
@@ -95,7 +95,7 @@ impl<C: Send + 'static> Logins<C> {
 
 impl<C: Send + 'static> Login<C> {
     fn start(connect: impl Future<Output = Result<C, ServerError>> + Send + 'static) -> Self {
-        let started = clock::instant();
+        let started = clock::now();
         let responses = Arc::new(Responses {
             last: Mutex::new(started),
             is_new: AtomicBool::new(false),
@@ -108,7 +108,7 @@ impl<C: Send + 'static> Login<C> {
             // A panic that ended the task would count for the shutdown's `on_panic`.
             let login = pin!(catch_panic(|| connect));
             let result = on_response(login, || {
-                *lock(&seen.last) = clock::instant();
+                *lock(&seen.last) = clock::now();
                 seen.is_new.store(true, Ordering::Release);
                 seen.caller.wake();
             });
@@ -123,7 +123,7 @@ impl<C: Send + 'static> Login<C> {
 
     fn hangs(&self, patience: Duration) -> bool {
         let last = *lock(&self.responses.last);
-        let silence = clock::instant().saturating_duration_since(last);
+        let silence = clock::now().saturating_duration_since(last);
         silence >= patience.max(last.saturating_duration_since(self.started))
     }
 

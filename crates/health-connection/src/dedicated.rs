@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use health_core::integration::lock;
 use scopeguard::{ScopeGuard, guard_on_success};
 
-use super::error::{ErrorKind, ServerError, Stage, within};
-use super::logins::Logins;
-use super::rejection::{RejectionPeriod, log_warning};
 use crate::clock;
+use crate::error::{ErrorKind, ServerError, Stage, within};
+use crate::logins::Logins;
+use crate::rejection::{RejectionPeriod, log_warning};
 
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Leaves most of a check's default timeout to the query.
@@ -61,7 +61,7 @@ impl<C: Send + 'static> Dedicated<C> {
         let idle = Mutex::new(Idle {
             connections: Vec::new(),
             grace: Duration::ZERO,
-            attempted: clock::instant(),
+            attempted: clock::now(),
             failed_renewals: 0,
             rejected_login: None,
         });
@@ -103,7 +103,7 @@ impl<C: Send + 'static> Dedicated<C> {
                 login.map_err(ServerError::of_login)?
             };
 
-            let issued = clock::instant();
+            let issued = clock::now();
             let mut connection = guard_on_success(connection, |connection| {
                 self.keep_within_grace(connection, issued);
             });
@@ -137,14 +137,14 @@ impl<C: Send + 'static> Dedicated<C> {
         &self,
         connect: impl Future<Output = Result<C, ServerError>> + Send + 'static,
     ) -> Result<(C, bool), ServerError> {
-        let began = clock::instant();
+        let began = clock::now();
         let opened = match self.logins.resume().await {
             Some(result) => (result?, true),
             None => (self.logins.start(connect).await?, false),
         };
 
         let mut idle = lock(&self.idle);
-        idle.grace = clock::instant().saturating_duration_since(began);
+        idle.grace = clock::now().saturating_duration_since(began);
         idle.rejected_login = None;
         Ok(opened)
     }
@@ -169,7 +169,7 @@ impl<C: Send + 'static> Dedicated<C> {
 
     /// Keeps a connection whose request was cancelled, unless the request has used up the grace.
     fn keep_within_grace(&self, connection: C, issued: Instant) {
-        let waited = clock::instant().saturating_duration_since(issued);
+        let waited = clock::now().saturating_duration_since(issued);
         let mut idle = lock(&self.idle);
         idle.grace = idle.grace.saturating_sub(waited);
         let is_kept = !idle.grace.is_zero();
@@ -207,7 +207,7 @@ impl<C: Send + 'static> Dedicated<C> {
         &self,
         connect: impl Future<Output = Result<C, ServerError>>,
     ) -> Result<(), ServerError> {
-        let now = clock::instant();
+        let now = clock::now();
         if !lock(&self.idle).start_renewal(now) {
             return Ok(());
         }
@@ -308,8 +308,8 @@ mod tests {
 
     use tokio::time::{sleep, timeout};
 
-    use super::super::rejection::MAX_REJECTION_TIME;
     use super::*;
+    use crate::rejection::MAX_REJECTION_TIME;
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_link_passes_in_a_later_call_and_a_hanging_connection_is_closed() {
@@ -338,7 +338,7 @@ mod tests {
             for has_deadline in [true, false] {
                 let dedicated = Dedicated::new("db");
                 for (number, expected) in expected.iter().enumerate() {
-                    let deadline = has_deadline.then(|| clock::instant() + secs(10));
+                    let deadline = has_deadline.then(|| clock::now() + secs(10));
                     let call = timeout(secs(10), dedicated.call(deadline, connect, send, |_| true));
                     let passes = matches!(call.await, Ok(Ok(())));
                     let found = (passes, dedicated.is_open());

@@ -4,16 +4,16 @@ use std::io::ErrorKind::{InvalidData, NotFound};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use health_checks::server::{
-    self, ErrorKind, Login, ServerError, SilentRetries, Stage, query_after_wait, timed,
-    with_connection, within,
-};
 use health_core::async_trait;
 
 use super::raw_sql;
 use super::sqlx::error::DatabaseError;
 use super::sqlx::pool::PoolConnection;
 use super::sqlx::{ConnectOptions, Connection, Database, Error, Executor, Pool};
+use crate::{
+    ErrorKind, Login, ServerError, SilentRetries, Stage, clock, query_after_wait, timed,
+    with_connection, within,
+};
 
 const PING: &str = "SELECT 1";
 /// `sqlx` opens both kinds of file when it connects, and its error names neither.
@@ -51,7 +51,7 @@ where
         &self.pool
     }
 
-    /// Sets the query of [`ping_database`](server::Pool::ping_database). While the server
+    /// Sets the query of [`ping_database`](crate::Pool::ping_database). While the server
     /// responds with an error, the next of the `alternatives` is sent on the same connection.
     pub fn set_database_ping(&mut self, alternatives: &'static [&'static str]) {
         self.database_ping = alternatives;
@@ -72,7 +72,7 @@ where
         parse: impl FnOnce(Vec<DB::Row>, f64) -> T + Send + 'static,
         keep: impl FnOnce(&Result<T, ServerError>) -> bool + Send + 'static,
     ) -> Result<T, ServerError> {
-        let start = server::now();
+        let start = clock::now();
         let connection = within(deadline, Stage::Pool, self.acquire()).await??;
 
         let send = Self::send(connection, sql.to_owned(), self.classify, parse, keep);
@@ -110,7 +110,7 @@ where
             result.map_err(|error| server_error(error, self.classify))
         };
         let query = with_connection(connection, close, query, |_| true);
-        within(server::now() + timeout, Stage::Query, query).await?
+        within(clock::now() + timeout, Stage::Query, query).await?
     }
 
     async fn acquire(&self) -> Result<PoolConnection<DB>, ServerError> {
@@ -120,7 +120,7 @@ where
 }
 
 #[async_trait]
-impl<DB: Database> server::Pool for SharedPool<DB>
+impl<DB: Database> crate::Pool for SharedPool<DB>
 where
     for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
 {

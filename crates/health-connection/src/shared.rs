@@ -6,11 +6,11 @@ use std::pin::Pin;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use health_core::integration::{catch_panic, lock};
+use health_core::integration::{REPORT_TIME_DIVISOR, catch_panic, lock};
 use scopeguard::{ScopeGuard, guard, guard_on_success};
 
-use super::error::{ErrorKind, ServerError, Stage, within};
 use crate::clock;
+use crate::error::{ErrorKind, ServerError, Stage, within};
 
 /// How long a query may take if it outlives its run.
 const LATE_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,8 +33,8 @@ where
     T: Send + 'static,
     F: Future<Output = Result<T, ServerError>> + Send + 'static,
 {
-    let now = clock::instant();
-    if now <= clock::before(start, deadline, 20) {
+    let now = clock::now();
+    if now <= clock::before(start, deadline, REPORT_TIME_DIVISOR) {
         return query(deadline).await;
     }
 
@@ -169,14 +169,14 @@ mod tests {
             let (events, received) = channel();
             let respond = async move |_: &mut Connection| sleep(Duration::from_secs(latency)).await;
             let query = with_connection(Connection(events), close, respond, |()| true);
-            let start = clock::instant();
+            let start = clock::now();
             sleep(Duration::from_secs(wait)).await;
 
             let deadline = start + Duration::from_secs(50);
             let result =
                 query_after_wait(start, deadline, |end| within(end, Stage::Query, query)).await;
             assert_eq!(result.map_err(|error| error.kind().clone()), expected);
-            assert!(clock::instant() <= deadline);
+            assert!(clock::now() <= deadline);
 
             sleep(LATE_QUERY_TIMEOUT).await;
             assert_eq!(received.try_recv(), Ok(first_event), "{wait} {latency}");

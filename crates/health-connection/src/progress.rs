@@ -38,12 +38,12 @@ impl Progress {
     }
 
     /// Whether any query has had a response.
-    pub(super) fn has_responded(&self) -> bool {
+    pub(crate) fn has_responded(&self) -> bool {
         self.has_responded
     }
 
     /// Whether a query has started since the last response.
-    pub(super) fn is_waiting(&self) -> bool {
+    pub(crate) fn is_waiting(&self) -> bool {
         self.waiting_since.is_some()
     }
 
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn only_a_minute_of_queries_without_a_response_is_stuck() {
         use Event::{QueryAt, Response};
-        let start = clock::instant();
+        let start = clock::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         for (events, now, is_stuck) in [
             (&[][..], 600, false),

@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::time::timeout;
 
-use super::error::{ErrorKind, ServerError};
-use super::responses::{count_as_response, on_response};
+use crate::error::{ErrorKind, ServerError};
+use crate::responses::{count_as_response, on_response};
 
 /// The head start of an endpoint over the next one, as in Happy Eyeballs (RFC 8305).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
@@ -101,13 +101,13 @@ mod tests {
             (["silent", "denies"], Err(ErrorKind::Credentials)),
             (["starting", "down"], Err(ErrorKind::NotReady)),
         ] {
-            let started = clock::instant() + RETRY_DELAY * 3;
+            let started = clock::now() + RETRY_DELAY * 3;
             let result = connect_to_any(&endpoints, |&endpoint| async move {
                 Err(ServerError::new(match endpoint {
                     "silent" => std::future::pending().await,
                     "down" => ErrorKind::Refused,
                     "denies" => ErrorKind::Credentials,
-                    "starting" if clock::instant() < started => ErrorKind::NotReady,
+                    "starting" if clock::now() < started => ErrorKind::NotReady,
                     _ => return Ok(endpoint),
                 }))
             });

@@ -11,8 +11,8 @@ use health_core::integration::{catch_panic, error_chain, lock, spawn_thread};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 
-use super::connection::QueryFuture;
-use super::error::{ErrorKind, ServerError, Stage, within};
+use crate::error::{ErrorKind, ServerError, Stage, within};
+use crate::shared::QueryFuture;
 
 /// With a limit of one, a single dead connection would block the check until TCP gives up.
 const MAX_IN_FLIGHT: usize = 2;
@@ -164,7 +164,7 @@ mod tests {
     use crate::clock;
 
     async fn run(client: &CustomClient<()>, sql: &str) -> Result<Vec<()>, ServerError> {
-        let deadline = clock::instant() + Duration::from_secs(90);
+        let deadline = clock::now() + Duration::from_secs(90);
         client
             .rows(sql.into(), deadline, |_| ErrorKind::Other)
             .await

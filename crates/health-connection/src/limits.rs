@@ -4,12 +4,11 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use health_core::Status;
-use health_core::integration::to_f64;
 
 use crate::validation::Validation;
 
 /// The valid limits of a fraction: over 0, and at most 1.
-pub(crate) const FRACTIONS: RangeInclusive<f64> = f64::MIN_POSITIVE..=1.0;
+pub const FRACTIONS: RangeInclusive<f64> = f64::MIN_POSITIVE..=1.0;
 
 /// The values at which a check becomes degraded and unhealthy.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -38,7 +37,7 @@ impl<N: Copy + PartialOrd> StatusLimits<N> {
     }
 
     /// Degraded and unhealthy below these values.
-    pub(crate) const fn falling(degraded: N, unhealthy: N) -> Self {
+    pub const fn falling(degraded: N, unhealthy: N) -> Self {
         Self {
             degraded,
             unhealthy,
@@ -67,7 +66,7 @@ impl<N: Copy + PartialOrd> StatusLimits<N> {
     }
 
     /// Whether a value that gets worse is degraded before it is unhealthy. False for NaN.
-    pub(crate) fn is_ordered(self) -> bool {
+    pub fn is_ordered(self) -> bool {
         match self.direction {
             Direction::Rising => self.degraded <= self.unhealthy,
             Direction::Falling => self.degraded >= self.unhealthy,
@@ -76,7 +75,7 @@ impl<N: Copy + PartialOrd> StatusLimits<N> {
 
     /// Describes invalid limits, and the valid order. `option` is their setter, and `show` formats
     /// a limit.
-    pub(crate) fn refusal(self, option: &str, show: impl Fn(N) -> String) -> String {
+    pub fn refusal(self, option: &str, show: impl Fn(N) -> String) -> String {
         let order = match self.direction {
             Direction::Rising => "<=",
             Direction::Falling => ">=",
@@ -124,7 +123,8 @@ impl StatusLimits {
 }
 
 /// Displays any number in a few characters.
-pub(crate) struct HumanNumber(pub(crate) f64);
+#[derive(Debug)]
+pub struct HumanNumber(pub f64);
 
 impl fmt::Display for HumanNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -137,18 +137,13 @@ impl fmt::Display for HumanNumber {
     }
 }
 
-/// The part of `total` that is not available; NaN if `total` is 0.
-pub(crate) fn used_fraction(total: u64, available: u64) -> f64 {
-    to_f64(total.saturating_sub(available)) / to_f64(total)
-}
-
 /// Percent with one decimal, rounded down, so that 0.9999 does not read as 100 %.
 pub fn percent(fraction: f64) -> f64 {
     floor_percent(fraction, 10.0)
 }
 
 /// Like [`percent`] with two decimals, for error rates and quantiles.
-pub(crate) fn fine_percent(fraction: f64) -> f64 {
+pub fn fine_percent(fraction: f64) -> f64 {
     floor_percent(fraction, 100.0)
 }
 
@@ -183,22 +178,6 @@ mod tests {
         ] {
             assert_eq!(limits.judge(value), verdict, "{value} by {limits:?}");
         }
-    }
-
-    #[test]
-    fn used_is_what_is_not_available() {
-        for (total, available, used) in [
-            (10, 1, 0.9),
-            (10, 0, 1.0),
-            // A file system that compresses may report more available space than its size.
-            (10, 20, 0.0),
-        ] {
-            assert_eq!(
-                used_fraction(total, available).to_string(),
-                used.to_string()
-            );
-        }
-        assert!(used_fraction(0, 0).is_nan());
     }
 
     #[test]

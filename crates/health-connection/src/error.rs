@@ -13,8 +13,8 @@ use health_core::{BoxError, Outcome};
 
 use tokio::time::timeout_at;
 
-use super::responses::on_response;
 use crate::clock;
+use crate::responses::on_response;
 
 /// The category of a [`ServerError`]. It selects the message and the status of the check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -151,7 +151,7 @@ pub struct ServerError {
     /// For how long a step that has timed out had made no progress.
     silence: Option<Duration>,
     /// Whether a new connection had this error, rather than a query.
-    pub(super) is_of_login: bool,
+    pub(crate) is_of_login: bool,
 }
 
 debug_as_sentence!(ServerError);
@@ -180,7 +180,7 @@ impl ServerError {
     #[doc(hidden)]
     pub fn timed_out(stage: Stage, progressed_at: Instant) -> Self {
         Self {
-            silence: Some(clock::instant().saturating_duration_since(progressed_at)),
+            silence: Some(clock::now().saturating_duration_since(progressed_at)),
             ..Self::new(ErrorKind::TimedOut(stage))
         }
     }
@@ -242,7 +242,7 @@ impl ServerError {
         self
     }
 
-    pub(super) fn message(&self, name: &str) -> String {
+    pub(crate) fn message(&self, name: &str) -> String {
         let observed = match self.description {
             Some(description) => description.into(),
             None => self.kind.describe(),
@@ -329,10 +329,10 @@ pub async fn within<F: Future>(
     stage: Stage,
     work: F,
 ) -> Result<F::Output, ServerError> {
-    let mut progressed_at = clock::instant();
+    let mut progressed_at = clock::now();
     let work = pin!(work);
     let watched = on_response(work, || {
-        let now = clock::instant();
+        let now = clock::now();
         if now < deadline {
             progressed_at = now;
         }
@@ -348,7 +348,7 @@ pub async fn within<F: Future>(
 ///
 /// The error of `work`.
 pub async fn timed<T, E>(work: impl Future<Output = Result<T, E>>) -> Result<(T, f64), E> {
-    let begin = clock::instant();
+    let begin = clock::now();
     let done = work.await?;
     Ok((done, clock::since_ms(begin)))
 }

@@ -32,7 +32,7 @@ pub fn on_response<F: Future>(
 }
 
 /// Tells an enclosing [`on_response`] whether the current wake is a response.
-pub(super) fn count_as_response(is_response: bool) {
+pub(crate) fn count_as_response(is_response: bool) {
     // Without an enclosing call, nothing observes the responses.
     let _ = IS_RESPONSE.try_with(|cell| cell.set(is_response));
 }
