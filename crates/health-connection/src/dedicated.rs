@@ -104,10 +104,15 @@ impl<C: Send + 'static> Dedicated<C> {
             };
 
             let issued = clock::now();
+            let stage = if is_reused {
+                Stage::Query
+            } else {
+                Stage::FirstQuery
+            };
             let mut connection = guard_on_success(connection, |connection| {
                 self.keep_within_grace(connection, issued);
             });
-            let result = until(deadline, Stage::Query, send(&mut connection)).await?;
+            let result = until(deadline, stage, send(&mut connection)).await?;
             let connection = ScopeGuard::into_inner(connection);
             if keep(&result) {
                 self.release(connection, &result);

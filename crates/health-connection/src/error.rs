@@ -14,7 +14,7 @@ use health_core::{BoxError, Outcome};
 use tokio::time::timeout_at;
 
 use crate::clock;
-use crate::responses::on_response;
+use crate::responses::{count_as_response, on_reported_response, on_response};
 
 /// The category of a [`ServerError`]. It selects the message and the status of the check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,6 +123,9 @@ impl ErrorKind {
             Self::UnexpectedAnswer => "sent an unexpected response",
             Self::TimedOut(Stage::Connect) => "did not accept the connection in time",
             Self::TimedOut(Stage::Query) => "did not respond to the query in time",
+            Self::TimedOut(Stage::FirstQuery) => {
+                "accepted the login, but did not respond to the query in time"
+            }
             Self::TimedOut(Stage::Answer) => "did not respond in time",
             Self::Specific(observed) => observed,
             Self::Other => "cannot be checked",
@@ -149,7 +152,7 @@ pub struct ServerError {
     /// The latency of the answer before the error.
     latency_ms: Option<f64>,
     /// For how long a step that has timed out had made no progress.
-    silence: Option<Duration>,
+    pub(crate) silence: Option<Duration>,
     /// Whether a new connection had this error, rather than a query.
     pub(crate) is_of_login: bool,
 }
@@ -198,6 +201,11 @@ impl ServerError {
     #[doc(hidden)]
     pub fn is_refusal(&self) -> bool {
         self.kind.is_permanent() || self.kind == ErrorKind::TooManyConnections
+    }
+
+    /// Whether a login has completed, and its query may be waiting in the queue of a pooler.
+    pub(crate) fn is_queued(&self) -> bool {
+        self.kind == ErrorKind::TimedOut(Stage::FirstQuery)
     }
 
     /// Adds the underlying error, which only the log shows. Use it for text that the public message
@@ -314,6 +322,9 @@ pub enum Stage {
     Connect,
     /// The answer to a query.
     Query,
+    /// The answer to the first query after a login. A pooler completes a login by itself, and then
+    /// queues the query.
+    FirstQuery,
     /// Any response, from a client that does not report what it waits for.
     Answer,
 }
@@ -331,18 +342,23 @@ pub async fn within<F: Future>(
 ) -> Result<F::Output, ServerError> {
     let mut progressed_at = clock::now();
     let work = pin!(work);
-    let watched = on_response(work, || {
+    let observe = || {
         let now = clock::now();
         if now < deadline {
             progressed_at = now;
         }
-    });
+    };
 
-    let result = timeout_at(deadline.into(), watched).await;
+    let result = if stage == Stage::Connect {
+        timeout_at(deadline.into(), on_response(work, observe)).await
+    } else {
+        timeout_at(deadline.into(), on_reported_response(work, observe)).await
+    };
     result.map_err(|_| ServerError::timed_out(stage, progressed_at))
 }
 
-/// Awaits `work`, and measures how many milliseconds it takes.
+/// Awaits a round trip, and measures how many milliseconds it takes. An enclosing [`within`] sees
+/// its response.
 ///
 /// # Errors
 ///
@@ -350,6 +366,7 @@ pub async fn within<F: Future>(
 pub async fn timed<T, E>(work: impl Future<Output = Result<T, E>>) -> Result<(T, f64), E> {
     let begin = clock::now();
     let done = work.await?;
+    count_as_response(true);
     Ok((done, clock::since_ms(begin)))
 }
 

@@ -30,6 +30,7 @@ cfg_select! {
         mod registration;
         mod rejection;
         mod responses;
+        mod separate_login;
         mod shared;
         pub mod sqlx;
 
@@ -42,13 +43,14 @@ cfg_select! {
             ServerState, judge, judge_role, worst,
         };
         pub use logins::Logins;
-        pub use pool::{Login, Pool, SilentRetries, explain};
+        pub use pool::{Pool, SilentRetries, explain};
         pub use pool_monitor::PoolMonitor;
         pub use progress::Progress;
         pub use query::{CustomClient, Query, QueryResult};
         pub use registration::registration;
         pub use rejection::RejectionPeriod;
         pub use responses::on_response;
+        pub use separate_login::SeparateLogin;
         pub use shared::{InFlight, QueryFuture, query_after_wait, with_connection};
     }
     _ => {}

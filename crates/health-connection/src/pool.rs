@@ -9,21 +9,15 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use futures_util::future::{Either, maybe_done, select};
-use health_core::integration::catch_panic;
 use tokio::sync::Notify;
 use tokio::time::{sleep_until, timeout};
 
 use crate::clock;
-use crate::error::{ErrorKind, ServerError, Stage, within};
-use crate::shared::QueryFuture;
+use crate::error::{ErrorKind, ServerError, Stage};
+use crate::separate_login::SeparateLogin;
 
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// After this time without a connection, a pool may be retrying a refused one.
 const RETRY_SUSPECTED_AFTER: Duration = Duration::from_millis(100);
-
-/// Logs in outside of a pool, sends a query, and disconnects. A login alone would prove only that a
-/// pooler is up.
-pub type Login = QueryFuture<Result<(), ServerError>>;
 
 /// A connection pool that a check shares with the service.
 #[async_trait]
@@ -47,7 +41,7 @@ pub trait Pool: Send + Sync + 'static {
 
     /// Returns a login outside of the pool. With `None`, a timeout of the pool means that the pool
     /// is full.
-    fn login(&self) -> Option<Login>;
+    fn login(&self) -> Option<SeparateLogin>;
 
     /// Returns the state of a pool that retries a refused connection without reporting it.
     fn silent_retries(&self) -> Option<&SilentRetries> {
@@ -109,6 +103,8 @@ pub(crate) enum Failure {
     PoolFull(ServerError),
     /// The pool has no free connection, and the server rejects a new login.
     Rejected(ServerError, RejectedLogin),
+    /// Logins complete, but queries wait. A pooler is up, and its server is either busy or silent.
+    Queued(ServerError),
     Other(ServerError),
 }
 
@@ -134,33 +130,42 @@ pub async fn explain<T>(
     let Some(pool) = pool else {
         return queries.await;
     };
-    let result = diagnose(pool.as_ref(), deadline, queries).await;
+    // A queue and a dead server both fail the poll, so one login is enough.
+    let result = diagnose(pool.as_ref(), deadline, true, queries).await;
     result.map_err(|failure| match failure {
         // The open connections still work, so the error is not permanent.
         Failure::Rejected(error, RejectedLogin::Outside) => {
             ServerError::new(ErrorKind::TimedOut(Stage::Pool)).quoting(error)
         }
-        Failure::PoolFull(error) | Failure::Rejected(error, _) | Failure::Other(error) => error,
+        Failure::PoolFull(error)
+        | Failure::Rejected(error, _)
+        | Failure::Queued(error)
+        | Failure::Other(error) => error,
     })
 }
 
 /// Awaits the `queries` of a run, which end by `deadline`, and finds out whether a failure is due
 /// to a full pool.
 ///
-/// Logs in at most once: when the queries are [late](until_late), or when the pool times out. The
-/// login gets the rest of the time, because the load that fills a pool also slows a login down.
-/// A failed login is ignored if the queries succeed. Cancel safe.
+/// Logs in when the queries are [late](until_late), or when the pool times out. The login gets the
+/// rest of the time, because the load that fills a pool also slows a login down. A failed login is
+/// ignored if the queries succeed. `is_queued` says that an earlier run has found the queue of a
+/// pooler. Cancel safe.
 pub(crate) async fn diagnose<T>(
     pool: &dyn Pool,
     deadline: Instant,
+    is_queued: bool,
     queries: impl Future<Output = Result<T, ServerError>>,
 ) -> Result<T, Failure> {
     let retries = pool.silent_retries();
     let mut login = pin!(maybe_done(async {
-        Some(finish_login(deadline, pool.login()?).await)
+        let second = pool.login().filter(|_| !is_queued);
+        Some(pool.login()?.run(deadline, second).await)
     }));
+    let mut has_started_login = false;
     let until_outage = async {
         until_late(pool, deadline).await;
+        has_started_login = true;
         login.as_mut().await;
         let result = login.as_mut().output_mut();
         match (retries, result) {
@@ -183,6 +188,7 @@ pub(crate) async fn diagnose<T>(
         // If the pool's login has timed out by itself, ours would time out too. But the deadline
         // may have cut short a login that had only just begun.
         ErrorKind::TimedOut(Stage::Connect) => clock::now() >= deadline && pool.has_connections(),
+        ErrorKind::TimedOut(Stage::Query) => clock::now() >= deadline && has_started_login,
         _ => false,
     };
     let login = if needs_login {
@@ -197,11 +203,13 @@ pub(crate) async fn diagnose<T>(
 /// Waits until the pool may be retrying silently, or until a fifth of the time has passed on a pool
 /// that has connections.
 async fn until_late(pool: &dyn Pool, deadline: Instant) {
-    if let Some(retries) = pool.silent_retries() {
-        return retries.suspected.notified().await;
-    }
     let start = clock::now();
-    sleep_until((start + deadline.saturating_duration_since(start) / 5).into()).await;
+    let late = sleep_until((start + deadline.saturating_duration_since(start) / 5).into());
+    if let Some(retries) = pool.silent_retries() {
+        select(pin!(retries.suspected.notified()), pin!(late)).await;
+        return;
+    }
+    late.await;
     if !pool.has_connections() {
         pending::<()>().await;
     }
@@ -210,11 +218,18 @@ async fn until_late(pool: &dyn Pool, deadline: Instant) {
 /// Judges the `error` of the queries by the result of the `login`, if there was one.
 fn classify(
     error: ServerError,
-    login: Option<Result<(), ServerError>>,
+    login: Option<Result<Duration, ServerError>>,
     has_connections: bool,
 ) -> Failure {
+    let has_sent_query = *error.kind() == ErrorKind::TimedOut(Stage::Query);
     let (error, login) = match login {
-        Some(Ok(())) => (
+        Some(Err(error)) if error.is_queued() => return Failure::Queued(error),
+        // sqlx tests a connection before it lends it, so a run may have to pass the queue twice.
+        Some(Ok(waited)) if has_sent_query && error.silence.is_some_and(|time| time < waited) => {
+            return Failure::Queued(error);
+        }
+        _ if has_sent_query => return Failure::Other(error),
+        Some(Ok(_)) => (
             ServerError::new(ErrorKind::TimedOut(Stage::Pool)),
             RejectedLogin::Outside,
         ),
@@ -231,32 +246,12 @@ fn classify(
     }
 }
 
-/// Runs `login` until `deadline`, for at most 10 s, even if the caller is dropped.
-///
-/// Servers log an abandoned handshake, and MySQL blocks a host after too many of them.
-///
-/// # Errors
-///
-/// The login fails, panics or times out.
-async fn finish_login(deadline: Instant, login: Login) -> Result<(), ServerError> {
-    let deadline = deadline.min(clock::now() + LOGIN_TIMEOUT);
-    #[allow(clippy::disallowed_methods, reason = "the deadline ends the task")]
-    let task = tokio::spawn(catch_panic(move || within(deadline, Stage::Connect, login)));
-    match task.await {
-        Ok(Ok(result)) => result?,
-        Ok(Err(panic)) => Err(ServerError::new(ErrorKind::Other)
-            .quoting("the login panicked")
-            .with_error(panic)),
-        Err(error) => Err(ServerError::new(ErrorKind::Other).with_error(error)),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use health_core::integration::is_isolated;
     use tokio::time::sleep;
 
     use super::*;
+    use crate::error::within;
 
     /// A pool whose server does what the text says.
     struct Server(&'static str);
@@ -275,11 +270,11 @@ mod tests {
             pending().await
         }
 
-        fn login(&self) -> Option<Login> {
+        fn login(&self) -> Option<SeparateLogin> {
             let server = self.0;
             let login = async move {
                 match server {
-                    "responds" => Ok(()),
+                    "responds" | "queues" | "has a queue of 3 s" => Ok(()),
                     "is slow" => {
                         sleep(Duration::from_secs(4)).await;
                         Ok(())
@@ -291,20 +286,16 @@ mod tests {
                     _ => pending().await,
                 }
             };
-            (server != "has no login").then(|| Box::pin(login) as Login)
+            let query = move |()| async move {
+                match server {
+                    "queues" => pending().await,
+                    "has a queue of 3 s" => sleep(Duration::from_secs(3)).await,
+                    _ => {}
+                }
+                Ok(())
+            };
+            (server != "has no login").then(|| SeparateLogin::new(login, query))
         }
-    }
-
-    /// The login panics only where `on_panic` ignores that.
-    #[tokio::test]
-    async fn a_panic_in_a_login_does_not_count_for_on_panic() {
-        let login = async {
-            assert!(!is_isolated(), "the log is broken");
-            Ok(())
-        };
-        let deadline = clock::now() + LOGIN_TIMEOUT;
-        let error = finish_login(deadline, Box::pin(login)).await.unwrap_err();
-        assert!(error.to_string().ends_with("the login panicked"), "{error}");
     }
 
     #[tokio::test(start_paused = true)]
@@ -356,15 +347,43 @@ mod tests {
             };
             let deadline = start + Duration::from_secs(6);
 
-            let found = match diagnose(&Server(server), deadline, queries)
+            let found = match diagnose(&Server(server), deadline, false, queries)
                 .await
                 .unwrap_err()
             {
                 Failure::PoolFull(_) | Failure::Rejected(..) => None,
-                Failure::Other(error) => Some(error.kind().clone()),
+                Failure::Other(error) | Failure::Queued(error) => Some(error.kind().clone()),
             };
             let elapsed = (clock::now() - start).as_secs();
             assert_eq!((found, elapsed), (expected, ends_at), "{error:?} {server}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn queries_are_queued_only_if_that_of_a_new_login_waits_too() {
+        // The run's last step begins after some seconds, and times out at 6 s.
+        for (seconds, stage, server, is_queued) in [
+            (0, Stage::Pool, "queues", true),
+            (0, Stage::Connect, "queues", true),
+            (0, Stage::Query, "queues", true),
+            (4, Stage::Query, "has a queue of 3 s", true),
+            (2, Stage::Query, "has a queue of 3 s", false),
+            (4, Stage::Query, "responds", false),
+            (0, Stage::Query, "hangs", false),
+            (0, Stage::Pool, "hangs", false),
+            (0, Stage::Query, "is down", false),
+            (0, Stage::Query, "has a new password", false),
+            (0, Stage::Query, "has an empty pool", false),
+        ] {
+            let deadline = clock::now() + Duration::from_secs(6);
+            let queries = async {
+                sleep(Duration::from_secs(seconds)).await;
+                within(deadline, stage, pending::<()>()).await
+            };
+
+            let failure = diagnose(&Server(server), deadline, false, queries).await;
+            let found = matches!(failure, Err(Failure::Queued(_)));
+            assert_eq!(found, is_queued, "{seconds} {stage:?} {server}");
         }
     }
 }

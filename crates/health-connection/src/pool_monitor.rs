@@ -12,6 +12,10 @@
 //! | has served no run and no ping within the progress timeout | [`ErrorKind::PoolStuck`] |
 //! | otherwise | [`ErrorKind::PoolBusy`], which only degrades the check |
 //!
+//! The queue of a pooler counts like that of a pool, also for a dedicated connection. A ping that
+//! gave up after a run's timeout would never reach its front, so one ping waits there for the whole
+//! progress timeout.
+//!
 //! A pool that cannot grow because the server rejects logins counts as full, for at most 30 minutes
 //! in a row. A rejection does not prove that the server works: a pooler rejects logins even while
 //! its server is down. So the check also needs a response on one of the pool's connections:
@@ -53,6 +57,8 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// A rejected login counts as an outage once this many runs have begun without a response.
 const MAX_SILENT_RUNS: u32 = 2;
 
+const QUEUED: &str = "accepts logins, but queries wait, as in the queue of a pooler";
+
 /// Runs the queries of a check, and reports a full pool as busy only while the pool makes progress.
 ///
 /// Dropping the monitor ends its pings.
@@ -85,6 +91,8 @@ struct FullPool {
     query_timeout: Duration,
     /// The login that the server has rejected in that run.
     rejected: Option<RejectedLogin>,
+    /// Whether queries wait in a pooler.
+    is_queued: bool,
 }
 
 impl FullPool {
@@ -100,6 +108,10 @@ impl State {
     fn due_ping(&self, now: Instant) -> Option<FullPool> {
         self.full
             .filter(|full| now.saturating_duration_since(full.failed_at) < self.progress.timeout)
+    }
+
+    fn is_queued(&self) -> bool {
+        self.full.is_some_and(|full| full.is_queued)
     }
 
     fn ping_interval(&self) -> Duration {
@@ -139,12 +151,20 @@ impl State {
         }
     }
 
-    /// Treats a login that has timed out as load if a ping has had a response during the same run.
+    /// Judges a failure by what earlier runs and pings have found.
     fn reclassify(&self, failure: Failure) -> Failure {
+        use ErrorKind::{TimedOut, TooManyConnections};
         match failure {
+            // `PgBouncer` counts each query that a run has abandoned in its queue as a client.
+            Failure::PoolFull(error) | Failure::Other(error)
+                if self.is_queued()
+                    && matches!(error.kind(), TooManyConnections | TimedOut(Stage::Query)) =>
+            {
+                Failure::Queued(error)
+            }
+            // A ping has had a response during the same run, so the login was only slow.
             Failure::Other(error)
-                if *error.kind() == ErrorKind::TimedOut(Stage::Connect)
-                    && !self.progress.is_waiting() =>
+                if *error.kind() == TimedOut(Stage::Connect) && !self.progress.is_waiting() =>
             {
                 Failure::PoolFull(error)
             }
@@ -168,15 +188,25 @@ impl State {
         query_timeout: Duration,
         now: Instant,
     ) -> ServerError {
+        let failure = self.reclassify(failure);
         let full = FullPool {
             failed_at: now,
             query_timeout,
             rejected: match failure {
                 Failure::Rejected(_, login) => Some(login),
-                Failure::PoolFull(_) | Failure::Other(_) => None,
+                _ => None,
             },
+            is_queued: matches!(failure, Failure::Queued(_)),
         };
-        match self.reclassify(failure) {
+        match failure {
+            Failure::Queued(error) => {
+                self.full = Some(full);
+                if self.progress.has_responded() && !self.progress.is_stuck(now) {
+                    error.with_kind(ErrorKind::PoolBusy).described_as(QUEUED)
+                } else {
+                    error
+                }
+            }
             Failure::Other(error) => {
                 self.record_outage(now);
                 error
@@ -212,7 +242,7 @@ impl State {
 }
 
 impl PoolMonitor {
-    /// Creates a monitor of `pool`. Without a pool, it only passes results on.
+    /// Creates a monitor of `pool`. Without a pool, it only recognizes the queue of a pooler.
     pub fn new(pool: Option<Arc<dyn Pool>>) -> Self {
         Self {
             pool,
@@ -247,12 +277,21 @@ impl PoolMonitor {
         deadline: Instant,
         queries: impl Future<Output = Result<T, ServerError>>,
     ) -> Result<T, ServerError> {
-        let Some(pool) = &self.pool else {
-            return queries.await;
-        };
         let start = clock::now();
         self.state.send_modify(|state| state.record_run(start));
-        let failure = match diagnose(pool.as_ref(), deadline, queries).await {
+        let is_queued = self.state.borrow().is_queued();
+        let result = match &self.pool {
+            Some(pool) => diagnose(pool.as_ref(), deadline, is_queued, queries).await,
+            // A dedicated connection is replaced after a timeout, so it needs no separate login.
+            None => queries.await.map_err(|error| {
+                if error.is_queued() {
+                    Failure::Queued(error)
+                } else {
+                    Failure::Other(error)
+                }
+            }),
+        };
+        let failure = match result {
             Ok(response) => {
                 self.record_response();
                 return Ok(response);
@@ -272,7 +311,7 @@ impl PoolMonitor {
         self.state.send_modify(|state| {
             error = state.record_failure(failure, query_timeout, clock::now());
         });
-        self.start_pings(pool);
+        self.start_pings();
         Err(error)
     }
 
@@ -285,9 +324,12 @@ impl PoolMonitor {
         });
     }
 
-    fn start_pings(&self, pool: &Arc<dyn Pool>) {
+    fn start_pings(&self) {
         let mut task = lock(&self.task);
-        if task.is_empty() && self.state.borrow().full.is_some() {
+        if let Some(pool) = &self.pool
+            && task.is_empty()
+            && self.state.borrow().full.is_some()
+        {
             task.spawn(send_pings(Arc::clone(pool), self.state.clone()));
         }
     }
@@ -305,7 +347,8 @@ impl fmt::Debug for PoolMonitor {
 /// block its slot of the pool.
 async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
     let mut receiver = sender.subscribe();
-    let mut pings = JoinSet::new();
+    let mut in_pool = JoinSet::new();
+    let mut in_pooler = JoinSet::new();
     loop {
         let state = *receiver.borrow_and_update();
         let Some(full) = state.due_ping(clock::now()) else {
@@ -318,8 +361,13 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
             continue;
         }
 
+        let (pings, limit) = if full.is_queued {
+            (&mut in_pooler, 1)
+        } else {
+            (&mut in_pool, MAX_PINGS)
+        };
         while pings.try_join_next().is_some() {}
-        if pings.len() < MAX_PINGS {
+        if pings.len() < limit {
             pings.spawn(ping(Arc::clone(&pool), sender.clone(), full));
         }
         // Without jitter, the pings could always miss the moments at which a periodic load frees
@@ -329,7 +377,12 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
 }
 
 async fn ping(pool: Arc<dyn Pool>, state: watch::Sender<State>, full: FullPool) {
+    let limit = state.borrow().progress.timeout;
     let query = async {
+        if full.is_queued {
+            // A longer time could overflow the deadline.
+            return pool.ping(limit.min(Duration::from_hours(24))).await;
+        }
         if full.rejected.is_none() {
             return pool.ping(full.query_timeout).await;
         }
@@ -339,7 +392,6 @@ async fn ping(pool: Arc<dyn Pool>, state: watch::Sender<State>, full: FullPool) 
     };
 
     // A pool may test or open a connection while the ping waits, and that can hang.
-    let limit = state.borrow().progress.timeout;
     let start = clock::now();
     let response = catch_panic(|| timeout(limit, query)).await;
     if let Ok(Ok(Ok(()))) = response {
@@ -356,7 +408,8 @@ mod tests {
     use health_core::integration::is_isolated;
 
     use super::*;
-    use crate::pool::Login;
+    use crate::error::within;
+    use crate::separate_login::SeparateLogin;
 
     const RUN: Duration = Duration::from_secs(5);
     const MINUTE: Duration = Duration::from_secs(60);
@@ -386,7 +439,7 @@ mod tests {
             Ok(())
         }
 
-        fn login(&self) -> Option<Login> {
+        fn login(&self) -> Option<SeparateLogin> {
             None
         }
     }
@@ -586,6 +639,73 @@ mod tests {
         }
     }
 
+    /// A pool behind a pooler, in whose queue each query waits for `delay`.
+    struct Pooler(Queue);
+
+    #[async_trait]
+    impl Pool for Pooler {
+        fn has_connections(&self) -> bool {
+            true
+        }
+
+        fn has_idle_connection(&self) -> bool {
+            true
+        }
+
+        async fn ping(&self, limit: Duration) -> Result<(), ServerError> {
+            within(clock::now() + limit, Stage::Query, self.0.ping(limit)).await?
+        }
+
+        fn login(&self) -> Option<SeparateLogin> {
+            Some(SeparateLogin::new(async { Ok(()) }, |()| {
+                std::future::pending()
+            }))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_ping_at_a_time_waits_in_a_pooler_for_the_whole_progress_timeout() {
+        const QUERY: ErrorKind = ErrorKind::TimedOut(Stage::Query);
+        for (queue, busy_runs, pings) in [(40, 36, 5), (90, 11, 3)] {
+            let pool = Arc::new(Pooler(Queue::default()));
+            *lock(&pool.0.delay) = Duration::from_secs(queue);
+            let monitor = PoolMonitor::new(Some(pool.clone()));
+            succeed(&monitor).await;
+
+            for run in 0..36 {
+                let is_busy = fail(&monitor, QUERY).await == ErrorKind::PoolBusy;
+                assert_eq!(is_busy, run < busy_runs, "{queue} s, run {run}");
+            }
+            assert_eq!(pool.0.pings.load(Relaxed), pings, "{queue} s");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_dedicated_connection_is_queued_once_the_query_after_a_login_times_out() {
+        use ErrorKind::{PoolBusy, Refused, TimedOut, TooManyConnections as Limit};
+        use Stage::{Connect, FirstQuery, Query};
+        let monitor = PoolMonitor::new(None);
+        let found = fail(&monitor, TimedOut(FirstQuery)).await;
+        assert_eq!(found, TimedOut(FirstQuery), "it was never served");
+
+        succeed(&monitor).await;
+        for (error, expected) in [
+            (Limit, Limit),
+            (TimedOut(Query), TimedOut(Query)),
+            (TimedOut(FirstQuery), PoolBusy),
+            (Limit, PoolBusy),
+            (TimedOut(Connect), TimedOut(Connect)),
+            (Refused, Refused),
+            (TimedOut(FirstQuery), PoolBusy),
+        ] {
+            assert_eq!(fail(&monitor, error.clone()).await, expected, "{error:?}");
+        }
+
+        sleep(MINUTE).await;
+        let found = fail(&monitor, TimedOut(FirstQuery)).await;
+        assert_eq!(found, TimedOut(FirstQuery));
+    }
+
     /// A pool whose pings panic, but only where `on_panic` ignores that.
     struct BrokenLog;
 
@@ -604,7 +724,7 @@ mod tests {
             Ok(())
         }
 
-        fn login(&self) -> Option<Login> {
+        fn login(&self) -> Option<SeparateLogin> {
             None
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use deadpool::managed::Manager as _;
 use deadpool_redis::Connection;
-use health_connection::{Login, Pool, ServerError, Stage, with_connection, within};
+use health_connection::{Pool, SeparateLogin, ServerError, Stage, with_connection, within};
 
 use crate::error::{pool_error, pool_login_error, server_error};
 
@@ -45,12 +45,14 @@ impl Pool for SharedPool {
         response.map_err(server_error)
     }
 
-    fn login(&self) -> Option<Login> {
+    /// Redis has no pooler that queues commands, so the `PING` counts as a part of the login.
+    fn login(&self) -> Option<SeparateLogin> {
         let pool = self.0.clone();
-        Some(Box::pin(async move {
+        let connect = async move {
             let mut connection = pool.manager().create().await.map_err(pool_login_error)?;
             let response = redis::cmd("PING").exec_async(&mut connection).await;
             response.map_err(pool_login_error)
-        }))
+        };
+        Some(SeparateLogin::new(connect, async |()| Ok(())))
     }
 }

@@ -169,6 +169,43 @@ async fn an_outage_counts_within_seconds_and_its_end_at_the_next_run() {
     }
 }
 
+/// A client whose own timer wakes it while its server is silent, as in a loop of reconnects.
+struct Reconnecting(watch::Receiver<State>, Stage);
+
+#[async_trait]
+impl Check for Reconnecting {
+    async fn check(&self, cx: &CheckContext) -> Outcome {
+        let query = async {
+            while *self.0.borrow() == Silent {
+                sleep(ms(300)).await;
+            }
+        };
+        let response = within(server::deadline(cx), self.1, query).await;
+        response.map_or_else(|error| error.outcome("db"), |()| Outcome::healthy())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wake_counts_as_a_response_only_during_a_login() {
+    for (stage, is_hang) in [
+        (Stage::Query, true),
+        (Stage::Answer, true),
+        (Stage::Pool, true),
+        (Stage::Connect, false),
+    ] {
+        let server = watch::Sender::new(Up(0));
+        let check = server::registration("db", "", Reconnecting(server.subscribe(), stage));
+        let health = Health::new();
+        health.register(check.critical()).unwrap();
+        health.start().unwrap();
+        sleep(ms(1_000)).await;
+
+        let node = Node { health, server };
+        let time = node.time_until(Silent, |node| !node.is_ready()).await;
+        assert_eq!(time <= ms(9_700), is_hang, "{stage:?}: {time:?}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_degraded_result_neither_delays_nor_hastens_the_outage_after_it() {
     for (fault, patience, rest) in [(Dead, 6_800, 200), (Silent, 9_400, 300)] {

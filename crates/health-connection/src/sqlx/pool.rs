@@ -11,7 +11,7 @@ use super::sqlx::error::DatabaseError;
 use super::sqlx::pool::PoolConnection;
 use super::sqlx::{ConnectOptions, Connection, Database, Error, Executor, Pool};
 use crate::{
-    ErrorKind, Login, ServerError, SilentRetries, Stage, clock, query_after_wait, timed,
+    ErrorKind, SeparateLogin, ServerError, SilentRetries, Stage, clock, query_after_wait, timed,
     with_connection, within,
 };
 
@@ -142,16 +142,16 @@ where
     }
 
     /// The connection does not count as one of the pool's `max_connections`.
-    fn login(&self) -> Option<Login> {
+    fn login(&self) -> Option<SeparateLogin> {
         let options = self.pool.connect_options();
-        let login = async move {
-            let mut connection = options.connect().await?;
-            let response = connection.execute(raw_sql(PING)).await.map(drop);
-            response.and(connection.close().await)
-        };
         let classify = self.classify;
-        let login = login.map(move |result| result.map_err(|error| server_error(error, classify)));
-        Some(Box::pin(login))
+        let convert = move |error| server_error(error, classify);
+        let connect = async move { options.connect().await.map_err(convert) };
+        let query = move |mut connection: DB::Connection| async move {
+            let response = connection.execute(raw_sql(PING)).await.map(drop);
+            response.and(connection.close().await).map_err(convert)
+        };
+        Some(SeparateLogin::new(connect, query))
     }
 
     fn silent_retries(&self) -> Option<&SilentRetries> {

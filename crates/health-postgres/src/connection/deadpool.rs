@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use deadpool::managed::Manager as _;
 use deadpool_postgres::{ClientWrapper, Object, Pool, PoolError, TimeoutType};
 use health_connection::{
-    ErrorKind, Login, ServerError, Stage, query_after_wait, with_connection, within,
+    ErrorKind, SeparateLogin, ServerError, Stage, query_after_wait, with_connection, within,
 };
 use tokio_postgres::Client;
 
@@ -68,12 +68,11 @@ impl health_connection::Pool for SharedPool {
         query.await.map(drop)
     }
 
-    fn login(&self) -> Option<Login> {
+    fn login(&self) -> Option<SeparateLogin> {
         let pool = self.0.clone();
-        Some(Box::pin(async move {
-            let client = open(&pool).await?;
-            send(&client, PING).await.map(drop)
-        }))
+        let connect = async move { open(&pool).await };
+        let query = async |client: ClientWrapper| send(&client, PING).await.map(drop);
+        Some(SeparateLogin::new(connect, query))
     }
 }
 

@@ -1,17 +1,23 @@
-//! A pooler rejects logins with errors of its own, also while the server behind it is down.
+//! A pooler queues queries, and rejects logins with errors of its own, also while the server behind
+//! it is down.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use health_core::{CheckExt, CheckState, CheckStatus};
 use health_postgres::PostgresCheck;
-use health_testkit::harness::Monitored;
+use health_testkit::harness::{Monitored, WAIT_LIMIT};
 use health_testkit::postgres::{self, address, start_pooler};
 use health_testkit::server::Server;
 use health_testkit::warnings::rejected_logins_only_degrade;
+use sqlx::PgPool;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_postgres::Client;
 
 use crate::warnings::pools_survive;
-use crate::{connect, deadpool, run, sqlx, start_without_password};
+use crate::{connect, deadpool, run, sqlx, sqlx08, start_without_password};
 
 /// Rejects new clients with the SQLSTATE that `PgBouncer` also uses at its limits.
 const DISABLE: &str = "DISABLE service";
@@ -90,4 +96,110 @@ async fn a_stopped_server_fails_the_first_run() {
     let pooler = start_pooler(&server);
 
     full_pools_fail_at_once(&pooler, async { postgres::end(server) }).await;
+}
+
+/// The default size of the pooler's own pool.
+const SERVER_CONNECTIONS: i64 = 20;
+const QUEUED: &str = "accepts logins, but queries wait";
+const HOUR: Duration = Duration::from_hours(1);
+
+/// A critical check of each kind of client. The first pool tests a connection before it lends it.
+fn check_each_client(pooler: &Server, progress_timeout: Duration) -> [Monitored; 4] {
+    let address = address("app", pooler.port);
+    let checks = [
+        PostgresCheck::new(PgPool::connect_lazy(&address).unwrap()),
+        PostgresCheck::new(sqlx08(&address, 10)),
+        PostgresCheck::new(deadpool(&address, 10)),
+        connect(pooler.port),
+    ];
+    checks.map(|check| {
+        let check = check.progress_timeout(progress_timeout).critical();
+        Monitored::start(check.timeout(Duration::from_secs(2)))
+    })
+}
+
+async fn until_all(checks: &[Monitored], status: CheckStatus) -> Vec<Arc<CheckState>> {
+    let has_status = |state: &CheckState| state.status() == status;
+    let states = checks
+        .iter()
+        .map(|check| check.run_until("its status", has_status));
+    join_all(states).await
+}
+
+/// Locks a table, and makes every connection of the pooler wait for it until `admin` commits.
+async fn lock_table(server: &Server, admin: &Client, pooler: &Server) -> JoinSet<()> {
+    run(admin, "CREATE TABLE orders ()").await;
+    run(admin, "BEGIN; LOCK orders").await;
+    let mut requests = JoinSet::new();
+    for _ in 0..SERVER_CONNECTIONS {
+        let client = postgres::open(&address("app", pooler.port)).await.unwrap();
+        requests.spawn(async move { run(&client, "SELECT FROM orders").await });
+    }
+
+    let observer = postgres::admin(server.port).await;
+    let all_wait = async {
+        let count = "SELECT count(*) FROM pg_locks WHERE NOT granted";
+        while observer
+            .query_one(count, &[])
+            .await
+            .unwrap()
+            .get::<_, i64>(0)
+            < SERVER_CONNECTIONS
+        {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(WAIT_LIMIT, all_wait).await.unwrap();
+    requests
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_only_degrades_until_the_progress_timeout() {
+    let server = start_without_password().await;
+    let admin = postgres::client(server.port).await;
+    let pooler = start_pooler(&server);
+    let patient = check_each_client(&pooler, HOUR);
+    let impatient = check_each_client(&pooler, Duration::from_secs(3));
+    until_all(&patient, CheckStatus::Healthy).await;
+    until_all(&impatient, CheckStatus::Healthy).await;
+
+    let requests = lock_table(&server, &admin, &pooler).await;
+    for state in until_all(&patient, CheckStatus::Degraded).await {
+        assert!(state.reason().contains(QUEUED), "{state:?}");
+    }
+    let never_served = check_each_client(&pooler, HOUR);
+
+    // A query that a run has abandoned also counts towards the pooler's limit of clients.
+    let mut clients = Vec::new();
+    while let Ok(client) = postgres::open(&address("app", pooler.port)).await {
+        clients.push(client);
+    }
+    until_all(&impatient, CheckStatus::Unhealthy).await;
+    until_all(&never_served, CheckStatus::Unhealthy).await;
+    for _ in 0..3 {
+        for state in join_all(patient.iter().map(Monitored::run_now)).await {
+            assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
+        }
+    }
+
+    drop(clients);
+    run(&admin, "COMMIT").await;
+    requests.join_all().await;
+    for checks in [patient, impatient, never_served] {
+        until_all(&checks, CheckStatus::Healthy).await;
+        join_all(checks.map(Monitored::stop)).await;
+    }
+    postgres::end(server);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_server_is_no_queue() {
+    let mut server = start_without_password().await;
+    let pooler = start_pooler(&server);
+    let checks = check_each_client(&pooler, HOUR);
+    until_all(&checks, CheckStatus::Healthy).await;
+
+    server.kill();
+    until_all(&checks, CheckStatus::Unhealthy).await;
+    join_all(checks.map(Monitored::stop)).await;
 }

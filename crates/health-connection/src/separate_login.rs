@@ -1,0 +1,125 @@
+//! Logs in outside of a pool, to find out whether its server responds.
+
+use std::fmt;
+use std::future::pending;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+use futures_util::future::select;
+use health_core::integration::catch_panic;
+use tokio::time::sleep_until;
+
+use crate::clock;
+use crate::error::{ErrorKind, ServerError, Stage, within};
+use crate::shared::QueryFuture;
+
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A login outside of a pool, and then a query. A login alone would prove only that a pooler is up.
+pub struct SeparateLogin(QueryFuture<Result<FirstQuery, ServerError>>);
+
+type FirstQuery = QueryFuture<Result<(), ServerError>>;
+
+impl SeparateLogin {
+    /// Logs in with `connect`, and passes the connection to `query`, which also closes it.
+    pub fn new<C, F>(
+        connect: impl Future<Output = Result<C, ServerError>> + Send + 'static,
+        query: impl FnOnce(C) -> F + Send + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<(), ServerError>> + Send + 'static,
+    {
+        Self(Box::pin(async {
+            Ok(Box::pin(query(connect.await?)) as FirstQuery)
+        }))
+    }
+
+    /// Returns how long the query has waited for its response. Runs until `deadline`, for at most
+    /// 10 s, even if the caller is dropped: servers log an abandoned handshake, and MySQL blocks a
+    /// host after too many of them.
+    ///
+    /// `PgBouncer` queues the first query after its server has died, and reports the outage only to
+    /// later ones. So if the query waits for half of its time, the `second` login is tried too.
+    pub(crate) async fn run(
+        self,
+        deadline: Instant,
+        second: Option<Self>,
+    ) -> Result<Duration, ServerError> {
+        let deadline = deadline.min(clock::now() + LOGIN_TIMEOUT);
+        let login = async move {
+            let query = within(deadline, Stage::Connect, self.0).await??;
+            let sent = clock::now();
+            let outage = pin!(find_outage(second, clock::before(sent, deadline, 2)));
+            let response = within(deadline, Stage::FirstQuery, select(query, outage)).await?;
+            response.factor_first().0?;
+            Ok(clock::now().saturating_duration_since(sent))
+        };
+
+        #[allow(clippy::disallowed_methods, reason = "the deadline ends the task")]
+        let task = tokio::spawn(catch_panic(|| login));
+        match task.await {
+            Ok(Ok(result)) => result,
+            Ok(Err(panic)) => Err(ServerError::new(ErrorKind::Other)
+                .quoting("the login panicked")
+                .with_error(panic)),
+            Err(error) => Err(ServerError::new(ErrorKind::Other).with_error(error)),
+        }
+    }
+}
+
+/// Starts `login` at the given time, and completes only if its query fails.
+async fn find_outage(login: Option<SeparateLogin>, start: Instant) -> Result<(), ServerError> {
+    sleep_until(start.into()).await;
+    if let Some(login) = login
+        && let Ok(query) = login.0.await
+    {
+        query.await?;
+    }
+    pending().await
+}
+
+impl fmt::Debug for SeparateLogin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SeparateLogin").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use health_core::integration::is_isolated;
+
+    use super::*;
+
+    /// The login panics only where `on_panic` ignores that.
+    #[tokio::test]
+    async fn a_panic_in_a_login_does_not_count_for_on_panic() {
+        let connect = async {
+            assert!(!is_isolated(), "the log is broken");
+            Ok(())
+        };
+        let login = SeparateLogin::new(connect, async |()| Ok(()));
+        let error = login.run(clock::now() + LOGIN_TIMEOUT, None).await;
+        let error = error.unwrap_err();
+        assert!(error.to_string().ends_with("panicked"), "{error}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_query_of_a_second_login_shows_an_outage_behind_a_queue() {
+        use ErrorKind::{TimedOut, TooManyConnections, Unreachable};
+        const QUEUED: ErrorKind = TimedOut(Stage::FirstQuery);
+        for (login, query, expected) in [
+            (Ok(()), Err(Unreachable), Unreachable),
+            (Ok(()), Ok(()), QUEUED),
+            (Err(TooManyConnections), Ok(()), QUEUED),
+        ] {
+            let first = SeparateLogin::new(async { Ok(()) }, |()| pending());
+            let second =
+                SeparateLogin::new(async { login.map_err(ServerError::new) }, |()| async {
+                    query.map_err(ServerError::new)
+                });
+
+            let result = first.run(clock::now() + LOGIN_TIMEOUT, Some(second)).await;
+            assert_eq!(*result.unwrap_err().kind(), expected);
+        }
+    }
+}
