@@ -14,6 +14,7 @@ use health_core::{BoxError, Outcome};
 use tokio::time::timeout_at;
 
 use crate::clock;
+use crate::in_flight::Interrupted;
 use crate::responses::{count_as_response, on_reported_response, on_response};
 
 /// The category of a [`ServerError`]. It selects the message and the status of the check.
@@ -40,6 +41,12 @@ pub enum ErrorKind {
     Cancelled,
     /// The server stopped waiting for a lock.
     Locked,
+    /// The table does not exist.
+    NoTable,
+    /// The statement needs a connection without an open transaction.
+    InTransaction,
+    /// The server or a proxy cannot parse or prepare the statement.
+    Unsupported,
     /// The user lacks a privilege.
     Permission,
     /// The TLS handshake failed.
@@ -89,14 +96,6 @@ impl ErrorKind {
         }
     }
 
-    /// Returns whether the error lasts until an operator acts, so that a quick retry is pointless.
-    pub fn is_permanent(&self) -> bool {
-        matches!(
-            self,
-            Self::Credentials | Self::NoDatabase | Self::DatabaseDenied | Self::Permission
-        )
-    }
-
     /// What was observed, as a sentence without its subject.
     fn describe(&self) -> Cow<'static, str> {
         Cow::Borrowed(match self {
@@ -120,6 +119,9 @@ impl ErrorKind {
             Self::Ended => "closed the connection",
             Self::Cancelled => "cancelled the query",
             Self::Locked => "timed out waiting for a lock",
+            Self::NoTable => "has no such table",
+            Self::InTransaction => "has an open transaction on the connection",
+            Self::Unsupported => "does not support the statement",
             Self::UnexpectedAnswer => "sent an unexpected response",
             Self::TimedOut(Stage::Connect) => "did not accept the connection in time",
             Self::TimedOut(Stage::Query) => "did not respond to the query in time",
@@ -154,7 +156,7 @@ pub struct ServerError {
     /// For how long a step that has timed out had made no progress.
     pub(crate) silence: Option<Duration>,
     /// Whether a new connection had this error, rather than a query.
-    pub(crate) is_of_login: bool,
+    is_of_login: bool,
 }
 
 debug_as_sentence!(ServerError);
@@ -162,6 +164,16 @@ debug_as_sentence!(ServerError);
 impl From<io::Error> for ServerError {
     fn from(error: io::Error) -> Self {
         Self::new(ErrorKind::from_io(&error)).quoting(error)
+    }
+}
+
+impl From<Interrupted> for ServerError {
+    fn from(interrupted: Interrupted) -> Self {
+        let error = Self::new(ErrorKind::Other).quoting(&interrupted);
+        match interrupted {
+            Interrupted::Panicked(message) => error.with_error(message),
+            Interrupted::Cancelled => error,
+        }
     }
 }
 
@@ -186,21 +198,6 @@ impl ServerError {
             silence: Some(clock::now().saturating_duration_since(progressed_at)),
             ..Self::new(ErrorKind::TimedOut(stage))
         }
-    }
-
-    /// Creates the error of a client that has panicked with this message.
-    #[doc(hidden)]
-    pub fn panicked(message: String) -> Self {
-        Self::new(ErrorKind::Other)
-            .quoting("the call panicked")
-            .with_error(message)
-    }
-
-    /// Whether the caller should back off after this error. On a server without free connections,
-    /// each further attempt would cost a process.
-    #[doc(hidden)]
-    pub fn is_refusal(&self) -> bool {
-        self.kind.is_permanent() || self.kind == ErrorKind::TooManyConnections
     }
 
     /// Whether a login has completed, and its query may be waiting in the queue of a pooler.
@@ -250,15 +247,19 @@ impl ServerError {
         self
     }
 
-    pub(crate) fn message(&self, name: &str) -> String {
-        let observed = match self.description {
-            Some(description) => description.into(),
-            None => self.kind.describe(),
-        };
+    /// The public message, without its subject.
+    pub(crate) fn observation(&self) -> String {
+        let observed = self
+            .description
+            .map_or_else(|| self.kind.describe(), Cow::Borrowed);
         match &self.quote {
-            Some(quote) => format!("{name} {observed}: {quote}"),
-            None => format!("{name} {observed}"),
+            Some(quote) => format!("{observed}: {quote}"),
+            None => observed.into_owned(),
         }
+    }
+
+    fn message(&self, name: &str) -> String {
+        format!("{name} {}", self.observation())
     }
 
     /// Returns the category of this error.

@@ -14,6 +14,7 @@ use tokio::time::{sleep_until, timeout};
 
 use crate::clock;
 use crate::error::{ErrorKind, ServerError, Stage};
+use crate::meaning::AtLogin;
 use crate::separate_login::SeparateLogin;
 
 /// After this time without a connection, a pool may be retrying a refused one.
@@ -89,8 +90,7 @@ impl SilentRetries {
     /// waiting if the pool has provided a connection since the previous refusal. Otherwise the run
     /// fails as soon as its login is refused.
     fn ends_wait(&self, login: &ServerError) -> bool {
-        use ErrorKind::{NotReady, Refused, TooManyConnections};
-        matches!(login.kind(), NotReady | Refused | TooManyConnections)
+        matches!(login.kind().at_login(), AtLogin::Outage | AtLogin::Limit)
             && !self.has_delivered.swap(false, Ordering::Relaxed)
     }
 }
@@ -102,15 +102,15 @@ pub(crate) enum Failure {
     /// connection limit.
     PoolFull(ServerError),
     /// The pool has no free connection, and the server rejects a new login.
-    Rejected(ServerError, RejectedLogin),
+    Rejected(ServerError, LoginOrigin),
     /// Logins complete, but queries wait. A pooler is up, and its server is either busy or silent.
     Queued(ServerError),
     Other(ServerError),
 }
 
-/// The login that a server has rejected.
+/// Which login a server has rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RejectedLogin {
+pub(crate) enum LoginOrigin {
     /// The pool had room for another connection, and tried to open it.
     OfPool,
     /// The pool was full, so [`diagnose`] logged in outside of it.
@@ -134,7 +134,7 @@ pub async fn explain<T>(
     let result = diagnose(pool.as_ref(), deadline, true, queries).await;
     result.map_err(|failure| match failure {
         // The open connections still work, so the error is not permanent.
-        Failure::Rejected(error, RejectedLogin::Outside) => {
+        Failure::Rejected(error, LoginOrigin::Outside) => {
             ServerError::new(ErrorKind::TimedOut(Stage::Pool)).quoting(error)
         }
         Failure::PoolFull(error)
@@ -231,10 +231,10 @@ fn classify(
         _ if has_sent_query => return Failure::Other(error),
         Some(Ok(_)) => (
             ServerError::new(ErrorKind::TimedOut(Stage::Pool)),
-            RejectedLogin::Outside,
+            LoginOrigin::Outside,
         ),
-        Some(Err(error)) => (error.of_login(), RejectedLogin::Outside),
-        None => (error, RejectedLogin::OfPool),
+        Some(Err(error)) => (error.of_login(), LoginOrigin::Outside),
+        None => (error, LoginOrigin::OfPool),
     };
     match error.kind() {
         _ if !has_connections => Failure::Other(error),

@@ -39,9 +39,9 @@ use tokio::time::{sleep, timeout, timeout_at};
 
 use crate::clock;
 use crate::error::{ErrorKind, ServerError, Stage};
-use crate::pool::{Failure, Pool, RejectedLogin, diagnose};
+use crate::pool::{Failure, LoginOrigin, Pool, diagnose};
 use crate::progress::Progress;
-use crate::rejection::RejectionPeriod;
+use crate::rejection::RejectedLogins;
 use crate::validation::Validation;
 
 /// The mean time between pings, unless the progress timeout is shorter than its default.
@@ -69,14 +69,14 @@ pub struct PoolMonitor {
     task: Mutex<JoinSet<()>>,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 struct State {
     progress: Progress,
     /// Set from a run that finds the pool full until a query gets a prompt response.
     full: Option<FullPool>,
     /// How many runs have begun since the last response.
     silent_runs: u32,
-    rejection: RejectionPeriod,
+    rejections: RejectedLogins,
     /// Whether the pool's connections had lost their database when a ping last tested that.
     has_lost_database: bool,
 }
@@ -90,7 +90,7 @@ struct FullPool {
     /// connection.
     query_timeout: Duration,
     /// The login that the server has rejected in that run.
-    rejected: Option<RejectedLogin>,
+    rejected: Option<LoginOrigin>,
     /// Whether queries wait in a pooler.
     is_queued: bool,
 }
@@ -99,7 +99,7 @@ impl FullPool {
     /// Whether the pool would open a connection for a ping instead of queueing it. Each such login
     /// would fail, and count towards the lockout of the account.
     fn has_room(self) -> bool {
-        self.rejected == Some(RejectedLogin::OfPool)
+        self.rejected == Some(LoginOrigin::OfPool)
     }
 }
 
@@ -175,7 +175,7 @@ impl State {
     /// Whether a run should wait until its deadline for the response to a ping. A pool with room
     /// reports a rejected login at once, although its open connections may only be busy.
     fn awaits_ping(&self, failure: &Failure) -> bool {
-        let Failure::Rejected(error, RejectedLogin::OfPool) = failure else {
+        let Failure::Rejected(error, LoginOrigin::OfPool) = failure else {
             return false;
         };
         self.silent_runs >= MAX_SILENT_RUNS && !matches!(error.kind(), ErrorKind::Code(_))
@@ -213,14 +213,14 @@ impl State {
             }
             Failure::PoolFull(error) => {
                 self.full = Some(full);
-                self.rejection = RejectionPeriod::default();
+                self.rejections.reset();
                 self.judge(error, now)
             }
             Failure::Rejected(error, _) => {
                 self.full = Some(full);
                 let needs_response = full.has_room() || matches!(error.kind(), ErrorKind::Code(_));
                 let is_silent = needs_response && self.silent_runs >= MAX_SILENT_RUNS;
-                if self.rejection.tolerates(now) && !is_silent && !self.has_lost_database {
+                if self.rejections.record(&error, now) && !is_silent && !self.has_lost_database {
                     self.judge(error, now)
                 } else {
                     error
@@ -320,7 +320,7 @@ impl PoolMonitor {
         self.state.send_modify(|state| {
             state.record_response();
             state.full = None;
-            state.rejection = RejectionPeriod::default();
+            state.rejections.reset();
         });
     }
 
@@ -337,9 +337,7 @@ impl PoolMonitor {
 
 impl fmt::Debug for PoolMonitor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PoolMonitor")
-            .field("state", &*self.state.borrow())
-            .finish_non_exhaustive()
+        f.debug_struct("PoolMonitor").finish_non_exhaustive()
     }
 }
 
@@ -350,8 +348,8 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
     let mut in_pool = JoinSet::new();
     let mut in_pooler = JoinSet::new();
     loop {
-        let state = *receiver.borrow_and_update();
-        let Some(full) = state.due_ping(clock::now()) else {
+        let due = receiver.borrow_and_update().due_ping(clock::now());
+        let Some(full) = due else {
             // The channel stays open, because this task has a sender.
             let _ = receiver.changed().await;
             continue;
@@ -372,7 +370,8 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
         }
         // Without jitter, the pings could always miss the moments at which a periodic load frees
         // its connections.
-        sleep(state.ping_interval().mul_f64(0.5 + fastrand::f64())).await;
+        let interval = receiver.borrow().ping_interval();
+        sleep(interval.mul_f64(0.5 + fastrand::f64())).await;
     }
 }
 
@@ -558,7 +557,7 @@ mod tests {
 
     #[test]
     fn only_a_known_rejection_beside_a_full_pool_needs_no_prompt_response() {
-        use RejectedLogin::{OfPool, Outside};
+        use LoginOrigin::{OfPool, Outside};
         let unknown = ErrorKind::Code("XX000".into());
         for (kind, login, is_busy) in [
             (ErrorKind::Credentials, Outside, [true, true]),
@@ -594,7 +593,7 @@ mod tests {
         ] {
             state.record_database(&ping.clone().map_err(ServerError::new));
             let error = ServerError::new(DatabaseDenied);
-            let failure = Failure::Rejected(error, RejectedLogin::Outside);
+            let failure = Failure::Rejected(error, LoginOrigin::Outside);
             let error = state.record_failure(failure, RUN, now);
             assert_eq!(*error.kind(), expected, "{ping:?}");
         }

@@ -1,22 +1,21 @@
 //! Runs the queries of a check or a lag source through any SQL client.
 
 use std::error::Error;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Instant;
 use std::{fmt, io, iter};
 
-use futures_util::FutureExt as _;
+use futures_util::future::select_all;
 use health_core::BoxError;
-use health_core::integration::{catch_panic, error_chain, lock, spawn_thread};
-use tokio::sync::{Semaphore, oneshot};
-use tokio::task::JoinSet;
+use health_core::integration::error_chain;
+use tokio::sync::Mutex;
 
 use crate::error::{ErrorKind, ServerError, Stage, within};
+use crate::in_flight::{InFlight, Interrupted};
 use crate::shared::QueryFuture;
 
 /// With a limit of one, a single dead connection would block the check until TCP gives up.
 const MAX_IN_FLIGHT: usize = 2;
-const STAGE: Stage = Stage::Answer;
 
 /// The result of a [`Query`]: the rows of the statement, or the client's error, which the check's
 /// message quotes.
@@ -48,8 +47,7 @@ pub trait Query: Send + Sync + 'static {
 /// Runs a [`Query`] or a closure, with the guarantees that the trait describes.
 pub struct CustomClient<Row> {
     query: Arc<dyn Fn(String) -> QueryFuture<QueryResult<Row>> + Send + Sync>,
-    permits: Arc<Semaphore>,
-    tasks: Mutex<JoinSet<()>>,
+    slots: [Mutex<InFlight<QueryResult<Row>>>; MAX_IN_FLIGHT],
 }
 
 impl<Row: Send + 'static> CustomClient<Row> {
@@ -69,8 +67,7 @@ impl<Row: Send + 'static> CustomClient<Row> {
     {
         Self {
             query: Arc::new(move |sql| Box::pin(query(pool.clone(), sql))),
-            permits: Arc::new(Semaphore::new(MAX_IN_FLIGHT)),
-            tasks: Mutex::default(),
+            slots: Default::default(),
         }
     }
 
@@ -82,11 +79,9 @@ impl<Row: Send + 'static> CustomClient<Row> {
     {
         let query = Arc::new(move |sql: &str| query(&pool, sql));
         Self::from_fn(query, |query, sql| async move {
-            let (sender, result) = oneshot::channel();
-            let call = async move { sender.send(isolate(|| async { query(&sql) }).await) };
-            // A runtime cannot shut down while a call hangs in its blocking pool.
-            spawn_thread("health-blocking", || drop(call.now_or_never()))?;
-            result.await?
+            let mut call = InFlight::default();
+            call.start_blocking(move || query(&sql))?;
+            call.finish().await?
         })
     }
 
@@ -102,37 +97,34 @@ impl<Row: Send + 'static> CustomClient<Row> {
         deadline: Instant,
         classify: fn(&(dyn Error + 'static)) -> ErrorKind,
     ) -> Result<Vec<Row>, ServerError> {
-        within(deadline, STAGE, self.run(sql))
-            .await?
-            .map_err(|error| {
-                if error.is::<Panic>() {
-                    return ServerError::new(ErrorKind::Other)
-                        .quoting("the query panicked")
-                        .with_error(error);
-                }
-                let outermost: &(dyn Error + 'static) = &*error;
-                let kind = iter::successors(Some(outermost), |error| (*error).source())
-                    .find_map(|error| error.downcast_ref::<io::Error>())
-                    .map_or_else(|| classify(outermost), ErrorKind::from_io);
-                ServerError::new(kind).quoting(error_chain(outermost))
-            })
+        let result = within(deadline, Stage::Answer, self.run(sql)).await?;
+        result.map_err(|error| {
+            // Unlike a client's error, the message of a panic is not served.
+            if let Some(Interrupted::Panicked(message)) = error.downcast_ref() {
+                return ServerError::new(ErrorKind::Other)
+                    .quoting("the query panicked")
+                    .with_error(message.clone());
+            }
+            let outermost: &(dyn Error + 'static) = &*error;
+            let kind = iter::successors(Some(outermost), |error| (*error).source())
+                .find_map(|error| error.downcast_ref::<io::Error>())
+                .map_or_else(|| classify(outermost), ErrorKind::from_io);
+            ServerError::new(kind).quoting(error_chain(outermost))
+        })
     }
 
+    /// Runs `sql` in the first slot that is free.
     async fn run(&self, sql: String) -> QueryResult<Row> {
-        let permit = Arc::clone(&self.permits).acquire_owned().await?;
-        let query = Arc::clone(&self.query);
-        let (sender, result) = oneshot::channel();
-        self.spawn(async move {
-            let _permit = permit;
-            let _ = sender.send(isolate(|| query(sql)).await);
+        let slots = self.slots.iter().map(|slot| {
+            Box::pin(async {
+                let mut slot = slot.lock().await;
+                slot.wait().await;
+                slot
+            })
         });
-        result.await?
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let mut tasks = lock(&self.tasks);
-        while tasks.try_join_next().is_some() {}
-        tasks.spawn(task);
+        let mut slot = select_all(slots).await.0;
+        let query = Arc::clone(&self.query);
+        slot.run(async move { query(sql).await }).await?
     }
 }
 
@@ -142,23 +134,12 @@ impl<Row> fmt::Debug for CustomClient<Row> {
     }
 }
 
-/// The message of a panic in a query. Unlike a client's error it is not served.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Panic(String);
-
-/// Converts a panic of `query` into an error.
-async fn isolate<Row, F>(query: impl FnOnce() -> F) -> QueryResult<Row>
-where
-    F: Future<Output = QueryResult<Row>>,
-{
-    catch_panic(query).await.map_err(Panic)?
-}
-
 #[cfg(test)]
 mod tests {
     use std::future::pending;
     use std::time::Duration;
+
+    use tokio::sync::Semaphore;
 
     use super::*;
     use crate::clock;

@@ -7,11 +7,13 @@ use std::collections::HashSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
-use crate::single_flight::SingleFlight;
+use tokio::sync::Mutex;
+
+use crate::in_flight::InFlight;
 
 /// Resolves the names of one check, one at a time, each on a dedicated thread.
 #[derive(Debug, Default)]
-pub struct Resolver(SingleFlight<Resolution>);
+pub struct Resolver(Mutex<InFlight<Resolution>>);
 
 #[derive(Debug)]
 struct Resolution {
@@ -39,15 +41,18 @@ impl Resolver {
                 (Ipv4Addr::LOCALHOST, port).into(),
             ]);
         }
+
+        let mut lookup = self.0.lock().await;
         loop {
-            let name = host.to_owned();
-            let resolution = self.0.call(move || resolve(name, port)).await?;
+            // The result of a lookup that has finished between two runs is out of date.
+            if !lookup.is_running() {
+                let name = host.to_owned();
+                lookup.start_blocking(move || resolve(name, port))?;
+            }
+            let resolution = lookup.finish().await.map_err(io::Error::other)?;
             // This may be the result for another name, from an earlier run that was cancelled.
             if resolution.host == host && resolution.port == port {
-                return match &resolution.addresses {
-                    Ok(addresses) => Ok(addresses.clone()),
-                    Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
-                };
+                return resolution.addresses;
             }
         }
     }
@@ -72,6 +77,8 @@ fn resolve(host: String, port: u16) -> Resolution {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[tokio::test]
@@ -91,20 +98,33 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lookup_of_another_name_is_not_taken_for_the_result() {
-        let resolver = Resolver::default();
-        let (finish, gate) = std::sync::mpsc::channel::<()>();
-        let earlier = resolver.0.call(move || {
-            let _ = gate.recv();
-            Resolution {
-                host: "other.example".to_owned(),
-                port: 80,
-                addresses: Ok(vec![(Ipv4Addr::LOCALHOST, 80).into()]),
+    async fn only_a_running_lookup_of_the_same_name_is_taken_for_the_result() {
+        const NAME: &str = "no-such-host.invalid";
+        for (host, is_running, is_taken) in [
+            (NAME, true, true),
+            (NAME, false, false),
+            ("other.example", true, false),
+        ] {
+            let mut resolver = Resolver::default();
+            let (finish, gate) = std::sync::mpsc::channel::<()>();
+            let finish = is_running.then_some(finish);
+            let lookup = resolver.0.get_mut();
+            let earlier = lookup.start_blocking(move || {
+                let _ = gate.recv_timeout(Duration::from_secs(u64::from(is_running) * 60));
+                Resolution {
+                    host: host.to_owned(),
+                    port: 80,
+                    addresses: Ok(vec![(Ipv4Addr::LOCALHOST, 80).into()]),
+                }
+            });
+            earlier.unwrap();
+            while lookup.is_running() != is_running {
+                tokio::task::yield_now().await;
             }
-        });
 
-        let later = resolver.addresses("no-such-host.invalid", 80);
-        let (_, later, ()) = tokio::join!(biased; earlier, later, async { drop(finish) });
-        assert!(later.is_err(), "{later:?}");
+            let later = resolver.addresses(NAME, 80);
+            let (later, ()) = tokio::join!(biased; later, async { drop(finish) });
+            assert_eq!(later.is_ok(), is_taken, "{host} {is_running}");
+        }
     }
 }

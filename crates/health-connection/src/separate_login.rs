@@ -6,11 +6,11 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use futures_util::future::select;
-use health_core::integration::catch_panic;
 use tokio::time::sleep_until;
 
 use crate::clock;
-use crate::error::{ErrorKind, ServerError, Stage, within};
+use crate::error::{ServerError, Stage, within};
+use crate::in_flight::InFlight;
 use crate::shared::QueryFuture;
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,16 +54,7 @@ impl SeparateLogin {
             response.factor_first().0?;
             Ok(clock::now().saturating_duration_since(sent))
         };
-
-        #[allow(clippy::disallowed_methods, reason = "the deadline ends the task")]
-        let task = tokio::spawn(catch_panic(|| login));
-        match task.await {
-            Ok(Ok(result)) => result,
-            Ok(Err(panic)) => Err(ServerError::new(ErrorKind::Other)
-                .quoting("the login panicked")
-                .with_error(panic)),
-            Err(error) => Err(ServerError::new(ErrorKind::Other).with_error(error)),
-        }
+        InFlight::detached(login).await?
     }
 }
 
@@ -89,6 +80,7 @@ mod tests {
     use health_core::integration::is_isolated;
 
     use super::*;
+    use crate::ErrorKind;
 
     /// The login panics only where `on_panic` ignores that.
     #[tokio::test]
@@ -100,7 +92,7 @@ mod tests {
         let login = SeparateLogin::new(connect, async |()| Ok(()));
         let error = login.run(clock::now() + LOGIN_TIMEOUT, None).await;
         let error = error.unwrap_err();
-        assert!(error.to_string().ends_with("panicked"), "{error}");
+        assert!(error.to_string().ends_with("the call panicked"), "{error}");
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,16 +1,14 @@
 //! Connections that a check shares with the service.
 
-use std::fmt;
-use std::future::Future;
 use std::pin::Pin;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use health_core::integration::{REPORT_TIME_DIVISOR, catch_panic, lock};
-use scopeguard::{ScopeGuard, guard, guard_on_success};
+use health_core::integration::REPORT_TIME_DIVISOR;
+use scopeguard::{ScopeGuard, guard};
 
 use crate::clock;
-use crate::error::{ErrorKind, ServerError, Stage, within};
+use crate::error::{ServerError, Stage, within};
+use crate::in_flight::InFlight;
 
 /// How long a query may take if it outlives its run.
 const LATE_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,12 +37,7 @@ where
     }
 
     let query = query(deadline.max(now + LATE_QUERY_TIMEOUT));
-    #[allow(clippy::disallowed_methods, reason = "the query has a deadline")]
-    let task = tokio::spawn(catch_panic(|| query));
-    match within(deadline, Stage::Pool, task).await? {
-        Ok(result) => result.map_err(ServerError::panicked)?,
-        Err(error) => Err(ServerError::new(ErrorKind::Other).with_error(error)),
-    }
+    within(deadline, Stage::Pool, InFlight::detached(query)).await??
 }
 
 /// Runs `query` on a connection of a pool, and returns the connection to the pool if `keep` accepts
@@ -70,51 +63,11 @@ pub async fn with_connection<C, T>(
 /// A query that owns everything it needs, such as its connection.
 pub type QueryFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// Limits a check to one query in flight on a client that the service shares with it.
-///
-/// Such a client queues its queries. Without the limit each run against a server that hangs would
-/// add one. A query may outlive the run that started it; the next run waits for it. Runs must not
-/// overlap.
-pub struct InFlight<T>(Mutex<Option<QueryFuture<T>>>);
-
-impl<T> Default for InFlight<T> {
-    fn default() -> Self {
-        Self(Mutex::new(None))
-    }
-}
-
-impl<T> fmt::Debug for InFlight<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InFlight").finish_non_exhaustive()
-    }
-}
-
-impl<T> InFlight<T> {
-    /// Waits for the query of an earlier run, if there is one, and returns its answer. Cancel safe.
-    pub async fn wait(&self) -> Option<T> {
-        let earlier = lock(&self.0).take()?;
-        Some(self.run(earlier).await)
-    }
-
-    /// Runs `query`. Call [`wait`](Self::wait) first. Cancel safe: the next run waits for the
-    /// query.
-    pub async fn run(&self, query: QueryFuture<T>) -> T {
-        // Keeps the query if the run is dropped, but not after a panic: that future must not be
-        // polled again.
-        let mut query = guard_on_success(query, |query| *lock(&self.0) = Some(query));
-        let answer = query.as_mut().await;
-        drop(ScopeGuard::into_inner(query));
-        answer
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::future::pending;
-    use std::sync::Arc;
     use std::sync::mpsc::{Sender, channel};
 
-    use tokio::sync::Semaphore;
     use tokio::time::{sleep, timeout};
 
     use super::*;
@@ -157,7 +110,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_late_query_outlives_its_run_and_keeps_its_connection() {
-        use ErrorKind::TimedOut;
+        use crate::ErrorKind::TimedOut;
         // The deadline is at 50 s.
         for (wait, latency, expected, first_event) in [
             (47, 1, Ok(()), "dropped"),
@@ -181,44 +134,5 @@ mod tests {
             sleep(LATE_QUERY_TIMEOUT).await;
             assert_eq!(received.try_recv(), Ok(first_event), "{wait} {latency}");
         }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_query_without_an_answer_is_sent_once_and_waited_for() {
-        const SHORT: Duration = Duration::from_secs(1);
-        let server = Arc::new(Semaphore::new(0));
-        let in_flight = InFlight::default();
-        let query = |answer: u8| -> QueryFuture<u8> {
-            let server = server.clone();
-            Box::pin(async move {
-                server.acquire().await.unwrap().forget();
-                answer
-            })
-        };
-        let run = async |answer| {
-            in_flight.wait().await;
-            in_flight.run(query(answer)).await
-        };
-        for answer in 1..=3 {
-            assert!(timeout(SHORT, run(answer)).await.is_err(), "{answer}");
-            // Only the first query exists.
-            assert_eq!(Arc::strong_count(&server), 2);
-        }
-        server.add_permits(2);
-        assert_eq!(timeout(SHORT, run(4)).await, Ok(4));
-        assert_eq!(Arc::strong_count(&server), 1);
-    }
-
-    #[tokio::test]
-    async fn a_query_that_panics_is_not_polled_again() {
-        let in_flight = InFlight::<u8>::default();
-        let run = in_flight.run(Box::pin(async { panic!("as planned") }));
-        let mut run = std::pin::pin!(run);
-        let panicked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
-            let _ = run.as_mut().poll(&mut cx);
-        }));
-        assert!(panicked.is_err());
-        in_flight.wait().await;
     }
 }

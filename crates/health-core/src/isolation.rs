@@ -70,7 +70,11 @@ pub fn ignore_panic(call: impl FnOnce()) {
 }
 
 /// Runs `call`; a panic in it is an error with its message.
-pub(crate) fn catch<R>(call: impl FnOnce() -> R) -> Result<R, String> {
+///
+/// # Errors
+///
+/// The message of the panic.
+pub fn catch<R>(call: impl FnOnce() -> R) -> Result<R, String> {
     let was_isolated = is_isolated();
     let _ = IS_ISOLATED.try_with(|flag| flag.set(true));
     let result = catch_unwind(AssertUnwindSafe(call)).map_err(|payload| {

@@ -41,7 +41,7 @@ enum Source {
     /// The client of the service. It reconnects by itself.
     Shared(Box<Client>),
     /// Dedicated clients.
-    Owned(Box<Members>),
+    Dedicated(Box<Members>),
 }
 
 /// The members of the cluster.
@@ -178,7 +178,7 @@ impl ConnectionSource {
             });
         }
         Ok(Self {
-            source: Source::Owned(Box::new(members)),
+            source: Source::Dedicated(Box::new(members)),
             hedge: Hedge::default(),
         })
     }
@@ -203,7 +203,7 @@ impl ConnectionSource {
                 let (result, _) = attempts.await;
                 result
             }
-            Source::Owned(members) => {
+            Source::Dedicated(members) => {
                 let first = members.cursor.load(Ordering::Relaxed);
                 let mut guard = CursorGuard {
                     members,

@@ -204,7 +204,10 @@ pub(crate) async fn optional_rows(
         // The next query would repeat the login.
         Err(error) if error.is_of_login() => Err(error),
         Err(error) => match error.kind() {
-            ErrorKind::Permission | ErrorKind::Code(_) | ErrorKind::Other => Ok(Vec::new()),
+            ErrorKind::Permission
+            | ErrorKind::Unsupported
+            | ErrorKind::Code(_)
+            | ErrorKind::Other => Ok(Vec::new()),
             _ => Err(error),
         },
     }

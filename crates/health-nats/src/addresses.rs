@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use async_nats::{ConnectOptions, ServerAddr};
 use futures_util::future::{Either, select};
-use health_connection::{Logins, ServerError, connect_to_any};
+use health_connection::{Login, ServerError, connect_to_any};
+use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use crate::connection::{Connection, is_connected};
-
-type Login = Result<Connection, ServerError>;
 
 /// The head start of the service's own timeout over the shorter ones.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -45,18 +44,11 @@ where
 
 /// Connects with the service's options, and leaves the addresses to the client. Setting
 /// `tls_server_name` would replace the service's, or turn TLS on, and the options are private.
+#[derive(Default)]
 pub(crate) struct NameConnector {
     /// The attempt with the service's own timeout. A silent address and a slow login can take
     /// longer than a run, so the attempt continues if its caller is dropped.
-    first_attempt: Logins<Connection>,
-}
-
-impl Default for NameConnector {
-    fn default() -> Self {
-        // The client's timeout ends the attempt.
-        let first_attempt = Logins::new(Duration::MAX);
-        Self { first_attempt }
-    }
+    first_attempt: Mutex<Login<Connection>>,
 }
 
 impl NameConnector {
@@ -68,9 +60,9 @@ impl NameConnector {
         addresses: &[SocketAddr],
         options: ConnectOptions,
         connect: impl Fn(ServerAddr, ConnectOptions) -> F,
-    ) -> Login
+    ) -> Result<Connection, ServerError>
     where
-        F: Future<Output = Login> + Send + 'static,
+        F: Future<Output = Result<Connection, ServerError>> + Send + 'static,
     {
         let login = connect(server.clone(), options.clone());
         if addresses.len() == 1 {
@@ -78,10 +70,12 @@ impl NameConnector {
         }
 
         let first = Box::pin(async {
-            match self.first_attempt.resume().await {
+            let mut attempt = self.first_attempt.lock().await;
+            // The client's timeout ends the attempt.
+            match attempt.resume(Duration::MAX).await {
                 Some(Ok(connection)) if is_connected(&connection.client) => Ok(connection),
                 // The server may have recovered since an earlier error.
-                _ => self.first_attempt.start(login).await,
+                _ => attempt.start(login).await,
             }
         });
         let further = pin!(async {
@@ -105,7 +99,9 @@ impl NameConnector {
 
     /// Ends a first attempt that no call awaits, or closes the connection that it has opened.
     pub(crate) fn abandon(&self) {
-        self.first_attempt.abandon();
+        if let Ok(mut attempt) = self.first_attempt.try_lock() {
+            *attempt = Login::default();
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use health_checks::distributed::Warning;
-use health_connection::{ErrorKind, RejectionPeriod, ServerError};
+use health_connection::{ErrorKind, RejectedLogins, ServerError};
 use health_core::BoxError;
 use health_core::integration::lock;
 
@@ -11,33 +11,29 @@ use crate::NAME;
 use crate::connection::ConnectionSource;
 use crate::error::adapter_error;
 
-/// Turns a rejected login into a warning while an open connection responds.
-#[derive(Debug, Default)]
-pub(crate) struct RejectedLogins(Mutex<RejectionPeriod>);
-
-impl RejectedLogins {
-    /// Converts the `result` of a call. A rejected login becomes a warning if an open connection of
-    /// `source` responds.
-    pub(crate) async fn judge<T>(
-        &self,
-        source: &ConnectionSource,
-        result: Result<T, ServerError>,
-    ) -> Result<T, BoxError> {
-        let error = match result {
-            Ok(response) => {
-                *lock(&self.0) = RejectionPeriod::default();
-                return Ok(response);
-            }
-            Err(error) => error,
-        };
-
-        let is_tolerated =
-            error.is_rejected_login() && lock(&self.0).tolerates(health_connection::now());
-        if is_tolerated && is_responsive(source).await {
-            return Err(Box::new(Warning(error.warning(NAME))));
+/// Converts the `result` of a call. A rejected login becomes a warning if an open connection of
+/// `source` responds.
+pub(crate) async fn judge<T>(
+    result: Result<T, ServerError>,
+    source: &ConnectionSource,
+    rejections: &Mutex<RejectedLogins>,
+) -> Result<T, BoxError> {
+    let error = match result {
+        Ok(response) => {
+            lock(rejections).reset();
+            return Ok(response);
         }
-        Err(adapter_error(error))
+        Err(error) => error,
+    };
+
+    if error.is_rejected_login()
+        && lock(rejections).record(&error, health_connection::now())
+        && is_responsive(source).await
+        && let Some(warning) = lock(rejections).warning(NAME)
+    {
+        return Err(Box::new(Warning(warning)));
     }
+    Err(adapter_error(error))
 }
 
 /// Whether an open connection of `source` responds. The user of an adapter may lack the permission

@@ -1,17 +1,18 @@
 //! Redis as a key-value store, for `KeyValueCheck`.
 
 use std::future::ready;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_checks::distributed::KeyValue;
-use health_connection::{ErrorKind, PoolMonitor, ServerError};
+use health_connection::{ErrorKind, PoolMonitor, RejectedLogins, ServerError};
 use health_core::BoxError;
 use redis::{Cmd, FromRedisValue};
 
-use crate::adapter::RejectedLogins;
+use crate::adapter::judge;
 use crate::connection::ConnectionSource;
 
 /// After this time the server deletes a value that its writer did not delete.
@@ -36,7 +37,7 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct RedisKeyValue {
     source: ConnectionSource,
     pool: PoolMonitor,
-    logins: RejectedLogins,
+    rejections: Mutex<RejectedLogins>,
     /// Whether the server has refused the latest command. A full pool does not excuse that failure.
     is_refused: AtomicBool,
 }
@@ -48,7 +49,7 @@ impl RedisKeyValue {
         Self {
             pool: PoolMonitor::new(source.pool()),
             source,
-            logins: RejectedLogins::default(),
+            rejections: Mutex::default(),
             is_refused: AtomicBool::new(false),
         }
     }
@@ -75,17 +76,15 @@ impl RedisKeyValue {
         // Reset the flag first, because a command that times out is dropped at the await.
         self.is_refused.store(false, Ordering::Relaxed);
         let response = self.source.query(command).await;
-        let is_refused = response.as_ref().is_err_and(is_refused_command);
+        let is_refused = response
+            .as_ref()
+            .is_err_and(ServerError::is_refused_request);
         self.is_refused.store(is_refused, Ordering::Relaxed);
 
-        let response = self.logins.judge(&self.source, response).await?;
+        let response = judge(response, &self.source, &self.rejections).await?;
         self.pool.record_response();
         Ok(response)
     }
-}
-
-fn is_refused_command(error: &ServerError) -> bool {
-    matches!(error.kind(), ErrorKind::Code(_) | ErrorKind::Permission) && !error.is_rejected_login()
 }
 
 #[async_trait]

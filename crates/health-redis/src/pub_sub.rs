@@ -1,19 +1,19 @@
 //! Redis as a message broker, for `PubSubCheck`.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use futures_util::StreamExt;
 use health_checks::InvalidSettings;
 use health_checks::distributed::{Messages, PubSub};
 use health_checks::tls::Tls;
-use health_connection::ServerError;
+use health_connection::{RejectedLogins, ServerError};
 use health_core::BoxError;
 use redis::Client;
 use redis::aio::PubSubStream;
 
-use crate::adapter::{RejectedLogins, is_responsive};
+use crate::adapter::{is_responsive, judge};
 use crate::connection::ConnectionSource;
 use crate::connector::Connector;
 use crate::error::{adapter_error, extra_login_error, server_error};
@@ -30,7 +30,7 @@ use crate::error::{adapter_error, extra_login_error, server_error};
 pub struct RedisPubSub {
     connector: Arc<Connector>,
     publisher: ConnectionSource,
-    logins: RejectedLogins,
+    rejections: Mutex<RejectedLogins>,
 }
 
 impl RedisPubSub {
@@ -65,7 +65,7 @@ impl RedisPubSub {
         Self {
             publisher: ConnectionSource::dedicated(Arc::clone(&connector)),
             connector,
-            logins: RejectedLogins::default(),
+            rejections: Mutex::default(),
         }
     }
 
@@ -92,7 +92,7 @@ impl PubSub for RedisPubSub {
         if subscription.is_err() && is_responsive(&self.publisher).await {
             subscription = subscription.map_err(extra_login_error);
         }
-        let subscription = self.logins.judge(&self.publisher, subscription).await?;
+        let subscription = judge(subscription, &self.publisher, &self.rejections).await?;
         Ok(Box::new(subscription))
     }
 

@@ -71,7 +71,7 @@ const MAX_UNLOCKED_READS: usize = 10;
 #[must_use = "a check does nothing until it is registered"]
 pub struct SqliteCheck {
     file: DatabaseFile,
-    in_flight: InFlight<Result<Examination, ServerError>>,
+    in_flight: tokio::sync::Mutex<InFlight<Result<Examination, ServerError>>>,
     progress: Mutex<Progress>,
 }
 
@@ -109,7 +109,7 @@ impl SqliteCheck {
                 path: path.into(),
                 quick_check: false,
             },
-            in_flight: InFlight::default(),
+            in_flight: tokio::sync::Mutex::default(),
             progress: Mutex::default(),
         }
     }
@@ -183,11 +183,12 @@ impl Check for SqliteCheck {
         let start = health_connection::now();
         let run = async {
             // While the disk hangs, each run would occupy another thread.
-            self.in_flight.wait().await;
+            let mut in_flight = self.in_flight.lock().await;
             let file = self.file.clone();
             let deadline = cx.deadline();
-            let run = Box::pin(async move { file.examine(deadline).await });
-            self.in_flight.run(run).await
+            in_flight
+                .run(async move { file.examine(deadline).await })
+                .await?
         };
         let examined = within(health_connection::deadline(cx), Stage::Query, run).await;
         let examined = examined.flatten();

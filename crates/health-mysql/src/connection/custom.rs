@@ -7,9 +7,7 @@ use async_trait::async_trait;
 use health_connection::{CustomClient, ErrorKind, Query, QueryResult, timed};
 use health_core::integration::error_chain;
 
-use super::{
-    ConnectionSource, Executor, Keep, NO_TABLE, NOT_PREPARABLE, Response, ResultSet, TextRow,
-};
+use super::{ConnectionSource, Executor, Keep, Response, ResultSet, TextRow};
 
 /// A row that a [`Query`] returns: the name and the text of each column, in order. `None` is NULL.
 pub type Row = Vec<(String, Option<String>)>;
@@ -111,9 +109,9 @@ impl Executor for CustomClient<Row> {
 fn classify(error: &(dyn Error + 'static)) -> ErrorKind {
     let message = error_chain(error);
     if message.contains("42S02") || message.contains("' doesn't exist") {
-        NO_TABLE
+        ErrorKind::NoTable
     } else if message.contains("not supported in the prepared statement protocol") {
-        NOT_PREPARABLE
+        ErrorKind::Unsupported
     } else {
         ErrorKind::Other
     }

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use health_connection::{ErrorKind, ServerError};
 
-use super::{ConnectionSource, IN_TRANSACTION, Keep, NO_TABLE, NOT_PREPARABLE, Response};
+use super::{ConnectionSource, Keep, Response};
 use crate::replication::is_mariadb;
 
 /// Limits how long the following statement waits for a lock.
@@ -37,7 +37,7 @@ impl ConnectionSource {
             let sql = format!("/*M! {MARIADB_LOCK_TIMEOUT} */ {sql}; {ROLLBACK}");
             let response = self.transact(&sql, deadline, keep_after_read).await;
             // A proxy may accept only one statement in a query, like a custom client.
-            if !response.as_ref().is_err_and(is_syntax_error) {
+            if !fails_with(&response, &ErrorKind::Unsupported) {
                 return response;
             }
         }
@@ -85,7 +85,7 @@ impl ConnectionSource {
 
         let shared = format!("{REQUIRE_NO_TRANSACTION}; {sql}");
         let response = self.0.query(&shared, deadline, keep).await;
-        if is_in_transaction(&response)
+        if fails_with(&response, &ErrorKind::InTransaction)
             && let Some(separate) = self.0.separate()
         {
             return separate.0.query(&unshared, deadline, |_| false).await;
@@ -126,7 +126,7 @@ impl Syntax {
     async fn send(self, source: &ConnectionSource, sql: &str, deadline: Instant) -> Response {
         match source.query(&self.transaction(sql), deadline).await {
             // MariaDB cannot prepare `EXECUTE IMMEDIATE`.
-            Err(error) if self == Self::Conditional && *error.kind() == NOT_PREPARABLE => {
+            Err(error) if self == Self::Conditional && *error.kind() == ErrorKind::Unsupported => {
                 source.query(&Self::Block.transaction(sql), deadline).await
             }
             response => response,
@@ -161,22 +161,19 @@ fn keep_after_read(response: &Response) -> bool {
     match response {
         Ok(_) => true,
         Err(error) => {
-            matches!(error.kind(), &NO_TABLE | &IN_TRANSACTION)
-                || is_syntax_error(error)
-                || error.kind().is_permanent()
+            matches!(
+                error.kind(),
+                ErrorKind::NoTable | ErrorKind::InTransaction | ErrorKind::Unsupported
+            ) || error.kind().is_permanent()
         }
     }
 }
 
 /// Rejects a connection on which a write has failed after it changed the session.
 fn keep_after_write(response: &Response) -> bool {
-    response.is_ok() || is_in_transaction(response)
+    response.is_ok() || fails_with(response, &ErrorKind::InTransaction)
 }
 
-fn is_syntax_error(error: &ServerError) -> bool {
-    matches!(error.kind(), ErrorKind::Code(code) if code == "error 1064")
-}
-
-fn is_in_transaction(response: &Response) -> bool {
-    matches!(response, Err(error) if *error.kind() == IN_TRANSACTION)
+fn fails_with(response: &Response, kind: &ErrorKind) -> bool {
+    matches!(response, Err(error) if error.kind() == kind)
 }

@@ -8,7 +8,7 @@ use health_lag::SourceError;
 
 use super::query::{explain, query, source_error, unexpected_answer, value, write};
 use crate::NAME;
-use crate::connection::{ConnectionSource, NO_TABLE};
+use crate::connection::ConnectionSource;
 
 /// The format of `pt-heartbeat`. Its texts sort by time.
 const FORMAT: &str = "'%Y-%m-%dT%H:%i:%s.%f'";
@@ -128,7 +128,7 @@ async fn microseconds(source: &ConnectionSource, sql: &str) -> Result<Option<u64
         Err(error)
             if matches!(
                 error.kind(),
-                &NO_TABLE | ErrorKind::NoDatabase | ErrorKind::DatabaseDenied
+                ErrorKind::NoTable | ErrorKind::NoDatabase | ErrorKind::DatabaseDenied
             ) =>
         {
             return Ok(None);

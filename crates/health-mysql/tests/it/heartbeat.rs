@@ -1,12 +1,14 @@
 //! When a heartbeat is written, and that it is committed.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use health_lag::LagSource;
 use health_mysql::ConnectionSource;
 use health_mysql::lag::MysqlHeartbeat;
 use health_testkit::lag::Polled;
 use health_testkit::mysql::{admin, follow, is_mariadb, mariadb_or_mysql, stop};
+use health_testkit::proxy::Proxy;
 use health_testkit::server::Server;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Pool, Row};
@@ -77,6 +79,27 @@ async fn a_heartbeat_is_written_only_while_the_replica_follows() {
     let fed = heartbeat(&leaf, &successor).enable_writes();
     fed.indirect_replication().poll().await.unwrap();
     assert_ne!(gtids(&successor).await, before);
+}
+
+#[tokio::test]
+async fn a_missing_table_or_database_costs_no_login() {
+    let (primary, replica) = pair().await;
+    for table in ["mysql.missing", "missing.heartbeat"] {
+        let [(to_replica, replica), (to_primary, primary)] = [&replica, &primary].map(|server| {
+            let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
+            let url =
+                format!("mysql://root@127.0.0.1:{port}?ssl-mode=DISABLED&prefer_socket=false");
+            (proxy, ConnectionSource::connect(&url).unwrap())
+        });
+        let source = MysqlHeartbeat::new("r", replica, primary, table).unwrap();
+
+        for _ in 0..3 {
+            let error = source.poll().await.unwrap_err();
+            assert!(error.to_string().contains("has no heartbeat"), "{error}");
+        }
+        let logins = (to_replica.accepted(), to_primary.accepted());
+        assert_eq!(logins, (1, 1), "{table}");
+    }
 }
 
 fn text_row(row: &Row) -> health_mysql::Row {
