@@ -4,7 +4,7 @@
 //! cancelled query, a slow login would never finish, and a blocking call cannot be cancelled. The
 //! next run waits for that work instead of adding more, so a server that hangs costs one query.
 
-use std::{fmt, io};
+use std::io;
 
 use health_core::integration::{catch, catch_panic, spawn_thread};
 use tokio::sync::oneshot;
@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 /// At most one piece of work, in a task or on a thread. Dropping it aborts the task.
 ///
 /// A panic of the work is caught, so it does not count for the shutdown's `on_panic`.
+#[derive(Debug)]
 pub struct InFlight<T> {
     result: Option<oneshot::Receiver<Result<T, String>>>,
     task: JoinSet<()>,
@@ -111,12 +112,6 @@ impl<T> Default for InFlight<T> {
             result: None,
             task: JoinSet::new(),
         }
-    }
-}
-
-impl<T> fmt::Debug for InFlight<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InFlight").finish_non_exhaustive()
     }
 }
 

@@ -3,34 +3,24 @@
 //! On a slow link, a login may take longer than a call. If each call started over, none would ever
 //! get a connection.
 
-use std::future::poll_fn;
+use std::future::pending;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use futures_util::task::AtomicWaker;
-use health_core::integration::lock;
+use futures_util::future::select;
+use tokio::sync::watch;
 
 use crate::clock;
 use crate::error::ServerError;
 use crate::in_flight::InFlight;
-use crate::responses::{count_as_response, on_response};
+use crate::responses::{count_as_response, on_reported_response, on_response};
 
 /// At most one login, in a task. Dropping it aborts the login, or closes the connection.
 #[derive(Debug)]
 pub struct Login<C> {
     task: InFlight<Result<C, ServerError>>,
-    responses: Arc<Responses>,
-}
-
-/// Shows the responses that the task gets to the call that awaits it.
-#[derive(Debug, Default)]
-struct Responses {
     /// When the login started, and when it had its last response.
-    times: Mutex<Option<(Instant, Instant)>>,
-    is_new: AtomicBool,
-    caller: AtomicWaker,
+    times: Option<(Instant, watch::Receiver<Instant>)>,
 }
 
 impl<C: Send + 'static> Login<C> {
@@ -40,9 +30,10 @@ impl<C: Send + 'static> Login<C> {
     /// Only a [refusal](ServerError::is_refusal) is returned as an error, because any other may be
     /// out of date.
     pub async fn resume(&mut self, patience: Duration) -> Option<Result<C, ServerError>> {
-        let (started, last) = (*lock(&self.responses.times))?;
+        let (started, responses) = self.times.as_ref()?;
+        let last = *responses.borrow();
         let silence = clock::now().saturating_duration_since(last);
-        let hangs = silence >= patience.max(last.saturating_duration_since(started));
+        let hangs = silence >= patience.max(last.saturating_duration_since(*started));
         if hangs && self.task.is_running() {
             return None;
         }
@@ -62,48 +53,41 @@ impl<C: Send + 'static> Login<C> {
         &mut self,
         connect: impl Future<Output = Result<C, ServerError>> + Send + 'static,
     ) -> Result<C, ServerError> {
-        let started = clock::now();
-        let responses = Arc::new(Responses::default());
-        *lock(&responses.times) = Some((started, started));
-        self.responses = Arc::clone(&responses);
-
-        let observe = move || {
-            *lock(&responses.times) = Some((started, clock::now()));
-            responses.is_new.store(true, Ordering::Release);
-            responses.caller.wake();
-        };
+        let (sender, responses) = watch::channel(clock::now());
+        self.times = Some((clock::now(), responses));
+        let observe = move || _ = sender.send(clock::now());
         self.task
             .start(async { on_response(pin!(connect), observe).await });
         self.finish().await
     }
 
-    /// Awaits the task, and is woken by each response that it gets. No other wake counts as one.
+    /// Awaits the task, and reports each response that it gets. No other wake counts as one.
     async fn finish(&mut self) -> Result<C, ServerError> {
-        let mut result = pin!(self.task.finish());
-        let result = poll_fn(|cx| {
-            self.responses.caller.register(cx.waker());
-            let poll = result.as_mut().poll(cx);
-            let is_new = self.responses.is_new.swap(false, Ordering::Acquire);
-            count_as_response(is_new || poll.is_ready());
-            poll
+        let report = pin!(async {
+            while let Some((_, responses)) = &mut self.times
+                && responses.changed().await.is_ok()
+            {
+                count_as_response(true);
+            }
+            pending().await
         });
-        result.await?
+        let result = pin!(self.task.finish());
+        let either = pin!(select(result, report));
+        let result = on_reported_response(either, || {}).await;
+        count_as_response(true);
+        result.factor_first().0?
     }
 }
 
 impl<C> Default for Login<C> {
     fn default() -> Self {
-        Self {
-            task: InFlight::default(),
-            responses: Arc::default(),
-        }
+        let task = InFlight::default();
+        Self { task, times: None }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::future::pending;
-
     use tokio::time::{sleep, timeout};
 
     use super::*;

@@ -17,6 +17,7 @@ use crate::error::{ErrorKind, ServerError, Stage};
 use crate::meaning::AtLogin;
 use crate::separate_login::SeparateLogin;
 
+const POOL_TIMEOUT: ErrorKind = ErrorKind::TimedOut(Stage::Pool);
 /// After this time without a connection, a pool may be retrying a refused one.
 const RETRY_SUSPECTED_AFTER: Duration = Duration::from_millis(100);
 
@@ -96,25 +97,18 @@ impl SilentRetries {
 }
 
 /// Why the queries of a run have failed.
-#[derive(Debug)]
-pub(crate) enum Failure {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Finding {
     /// The server responds, but the pool has no free connection. The pool or the server is at its
     /// connection limit.
-    PoolFull(ServerError),
-    /// The pool has no free connection, and the server rejects a new login.
-    Rejected(ServerError, LoginOrigin),
+    PoolFull,
+    /// The pool has no free connection but room for another, and the server rejects that login.
+    RejectedInPool,
+    /// The pool is full, and the server rejects the separate login.
+    RejectedOutside,
     /// Logins complete, but queries wait. A pooler is up, and its server is either busy or silent.
-    Queued(ServerError),
-    Other(ServerError),
-}
-
-/// Which login a server has rejected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LoginOrigin {
-    /// The pool had room for another connection, and tried to open it.
-    OfPool,
-    /// The pool was full, so [`diagnose`] logged in outside of it.
-    Outside,
+    Queued,
+    Outage,
 }
 
 /// Awaits the `queries` of a lag source, which end by `deadline`. Cancel safe.
@@ -132,15 +126,10 @@ pub async fn explain<T>(
     };
     // A queue and a dead server both fail the poll, so one login is enough.
     let result = diagnose(pool.as_ref(), deadline, true, queries).await;
-    result.map_err(|failure| match failure {
+    result.map_err(|(error, finding)| match finding {
         // The open connections still work, so the error is not permanent.
-        Failure::Rejected(error, LoginOrigin::Outside) => {
-            ServerError::new(ErrorKind::TimedOut(Stage::Pool)).quoting(error)
-        }
-        Failure::PoolFull(error)
-        | Failure::Rejected(error, _)
-        | Failure::Queued(error)
-        | Failure::Other(error) => error,
+        Finding::RejectedOutside => ServerError::new(POOL_TIMEOUT).quoting(error),
+        _ => error,
     })
 }
 
@@ -156,7 +145,7 @@ pub(crate) async fn diagnose<T>(
     deadline: Instant,
     is_queued: bool,
     queries: impl Future<Output = Result<T, ServerError>>,
-) -> Result<T, Failure> {
+) -> Result<T, (ServerError, Finding)> {
     let retries = pool.silent_retries();
     let mut login = pin!(maybe_done(async {
         let second = pool.login().filter(|_| !is_queued);
@@ -180,7 +169,7 @@ pub(crate) async fn diagnose<T>(
             return Ok(response);
         }
         Either::Left((Err(error), _)) => error,
-        Either::Right(_) => ServerError::new(ErrorKind::TimedOut(Stage::Pool)),
+        Either::Right(_) => ServerError::new(POOL_TIMEOUT),
     };
 
     let needs_login = match error.kind() {
@@ -197,7 +186,7 @@ pub(crate) async fn diagnose<T>(
     } else {
         None
     };
-    Err(classify(error, login, pool.has_connections()))
+    Err(classify(error, login, pool.has_connections(), is_queued))
 }
 
 /// Waits until the pool may be retrying silently, or until a fifth of the time has passed on a pool
@@ -220,30 +209,36 @@ fn classify(
     error: ServerError,
     login: Option<Result<Duration, ServerError>>,
     has_connections: bool,
-) -> Failure {
-    let has_sent_query = *error.kind() == ErrorKind::TimedOut(Stage::Query);
-    let (error, login) = match login {
-        Some(Err(error)) if error.is_queued() => return Failure::Queued(error),
-        // sqlx tests a connection before it lends it, so a run may have to pass the queue twice.
-        Some(Ok(waited)) if has_sent_query && error.silence.is_some_and(|time| time < waited) => {
-            return Failure::Queued(error);
+    is_queued: bool,
+) -> (ServerError, Finding) {
+    let (error, rejected) = match login {
+        Some(Err(login)) if login.is_queued() => return (login, Finding::Queued),
+        Some(login) if *error.kind() == ErrorKind::TimedOut(Stage::Query) => {
+            let waits = match login {
+                // sqlx tests a connection before it lends it, so a run may pass the queue twice.
+                Ok(waited) => error.silence.is_some_and(|silence| silence < waited),
+                Err(login) => is_queued && login.kind().at_login() == AtLogin::Limit,
+            };
+            return (
+                error,
+                if waits {
+                    Finding::Queued
+                } else {
+                    Finding::Outage
+                },
+            );
         }
-        _ if has_sent_query => return Failure::Other(error),
-        Some(Ok(_)) => (
-            ServerError::new(ErrorKind::TimedOut(Stage::Pool)),
-            LoginOrigin::Outside,
-        ),
-        Some(Err(error)) => (error.of_login(), LoginOrigin::Outside),
-        None => (error, LoginOrigin::OfPool),
+        Some(Ok(_)) => (ServerError::new(POOL_TIMEOUT), Finding::RejectedOutside),
+        Some(Err(login)) => (login.of_login(), Finding::RejectedOutside),
+        None => (error, Finding::RejectedInPool),
     };
-    match error.kind() {
-        _ if !has_connections => Failure::Other(error),
-        ErrorKind::TimedOut(Stage::Pool) | ErrorKind::TooManyConnections => {
-            Failure::PoolFull(error)
-        }
-        _ if error.is_rejected_login() => Failure::Rejected(error, login),
-        _ => Failure::Other(error),
-    }
+    let finding = match error.kind() {
+        _ if !has_connections => Finding::Outage,
+        &POOL_TIMEOUT | ErrorKind::TooManyConnections => Finding::PoolFull,
+        _ if error.is_rejected_login() => rejected,
+        _ => Finding::Outage,
+    };
+    (error, finding)
 }
 
 #[cfg(test)]
@@ -351,8 +346,8 @@ mod tests {
                 .await
                 .unwrap_err()
             {
-                Failure::PoolFull(_) | Failure::Rejected(..) => None,
-                Failure::Other(error) | Failure::Queued(error) => Some(error.kind().clone()),
+                (error, Finding::Outage | Finding::Queued) => Some(error.kind().clone()),
+                _ => None,
             };
             let elapsed = (clock::now() - start).as_secs();
             assert_eq!((found, elapsed), (expected, ends_at), "{error:?} {server}");
@@ -382,8 +377,23 @@ mod tests {
             };
 
             let failure = diagnose(&Server(server), deadline, false, queries).await;
-            let found = matches!(failure, Err(Failure::Queued(_)));
+            let found = matches!(failure, Err((_, Finding::Queued)));
             assert_eq!(found, is_queued, "{seconds} {stage:?} {server}");
+        }
+    }
+
+    #[test]
+    fn only_a_limit_of_clients_continues_a_queue_that_an_earlier_run_has_found() {
+        use ErrorKind::{Refused, TimedOut, TooManyConnections};
+        for (login, is_queued, expected) in [
+            (TooManyConnections, true, Finding::Queued),
+            (TooManyConnections, false, Finding::Outage),
+            (TimedOut(Stage::Connect), true, Finding::Outage),
+            (Refused, true, Finding::Outage),
+        ] {
+            let error = ServerError::new(TimedOut(Stage::Query));
+            let login = Some(Err(ServerError::new(login)));
+            assert_eq!(classify(error, login, true, is_queued).1, expected);
         }
     }
 }

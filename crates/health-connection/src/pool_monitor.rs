@@ -39,7 +39,7 @@ use tokio::time::{sleep, timeout, timeout_at};
 
 use crate::clock;
 use crate::error::{ErrorKind, ServerError, Stage};
-use crate::pool::{Failure, LoginOrigin, Pool, diagnose};
+use crate::pool::{Finding, Pool, diagnose};
 use crate::progress::Progress;
 use crate::rejection::RejectedLogins;
 use crate::validation::Validation;
@@ -89,18 +89,7 @@ struct FullPool {
     /// How long the run could wait for a response. A ping gets the same time once it has a
     /// connection.
     query_timeout: Duration,
-    /// The login that the server has rejected in that run.
-    rejected: Option<LoginOrigin>,
-    /// Whether queries wait in a pooler.
-    is_queued: bool,
-}
-
-impl FullPool {
-    /// Whether the pool would open a connection for a ping instead of queueing it. Each such login
-    /// would fail, and count towards the lockout of the account.
-    fn has_room(self) -> bool {
-        self.rejected == Some(LoginOrigin::OfPool)
-    }
+    finding: Finding,
 }
 
 impl State {
@@ -111,7 +100,8 @@ impl State {
     }
 
     fn is_queued(&self) -> bool {
-        self.full.is_some_and(|full| full.is_queued)
+        self.full
+            .is_some_and(|full| full.finding == Finding::Queued)
     }
 
     fn ping_interval(&self) -> Duration {
@@ -142,99 +132,69 @@ impl State {
         }
     }
 
-    /// Records a run that has found an outage. An outage starts no pings, because they would fill
-    /// an idle pool with logins that hang. If the pool was already full, its pings continue,
-    /// because only a ping that is already in the queue sees the recovery in time.
-    fn record_outage(&mut self, now: Instant) {
-        if let Some(full) = &mut self.full {
-            full.failed_at = now;
-        }
-    }
-
-    /// Judges a failure by what earlier runs and pings have found.
-    fn reclassify(&self, failure: Failure) -> Failure {
-        use ErrorKind::{TimedOut, TooManyConnections};
-        match failure {
+    /// Judges a `finding` by what earlier runs and pings have found.
+    fn reclassify(&self, error: &ServerError, finding: Finding) -> Finding {
+        match error.kind() {
             // `PgBouncer` counts each query that a run has abandoned in its queue as a client.
-            Failure::PoolFull(error) | Failure::Other(error)
-                if self.is_queued()
-                    && matches!(error.kind(), TooManyConnections | TimedOut(Stage::Query)) =>
-            {
-                Failure::Queued(error)
-            }
+            ErrorKind::TooManyConnections if self.is_queued() => Finding::Queued,
             // A ping has had a response during the same run, so the login was only slow.
-            Failure::Other(error)
-                if *error.kind() == TimedOut(Stage::Connect) && !self.progress.is_waiting() =>
-            {
-                Failure::PoolFull(error)
-            }
-            failure => failure,
+            ErrorKind::TimedOut(Stage::Connect) if !self.progress.is_waiting() => Finding::PoolFull,
+            _ => finding,
         }
     }
 
     /// Whether a run should wait until its deadline for the response to a ping. A pool with room
     /// reports a rejected login at once, although its open connections may only be busy.
-    fn awaits_ping(&self, failure: &Failure) -> bool {
-        let Failure::Rejected(error, LoginOrigin::OfPool) = failure else {
-            return false;
-        };
-        self.silent_runs >= MAX_SILENT_RUNS && !matches!(error.kind(), ErrorKind::Code(_))
+    fn awaits_ping(&self, error: &ServerError, finding: Finding) -> bool {
+        finding == Finding::RejectedInPool
+            && self.silent_runs >= MAX_SILENT_RUNS
+            && !matches!(error.kind(), ErrorKind::Code(_))
     }
 
-    /// Records that a run with this `query_timeout` has failed, and returns its error.
+    /// Records that a run with this `query_timeout` has failed, and returns its error. The server's
+    /// own text is kept.
     fn record_failure(
         &mut self,
-        failure: Failure,
+        (error, finding): (ServerError, Finding),
         query_timeout: Duration,
         now: Instant,
     ) -> ServerError {
-        let failure = self.reclassify(failure);
-        let full = FullPool {
+        let finding = self.reclassify(&error, finding);
+        let is_excused = match finding {
+            // An outage starts no pings, because they would fill an idle pool with logins that
+            // hang. If the pool was already full, its pings continue, because only a ping that is
+            // already in the queue sees the recovery in time.
+            Finding::Outage => {
+                self.full = self.full.map(|full| FullPool {
+                    failed_at: now,
+                    ..full
+                });
+                return error;
+            }
+            Finding::Queued => !self.progress.is_stuck(now),
+            Finding::PoolFull => {
+                self.rejections.reset();
+                true
+            }
+            Finding::RejectedInPool | Finding::RejectedOutside => {
+                let is_unknown = matches!(error.kind(), ErrorKind::Code(_));
+                let needs_response = finding == Finding::RejectedInPool || is_unknown;
+                let is_silent = needs_response && self.silent_runs >= MAX_SILENT_RUNS;
+                self.rejections.record(&error, now) && !is_silent && !self.has_lost_database
+            }
+        };
+        self.full = Some(FullPool {
             failed_at: now,
             query_timeout,
-            rejected: match failure {
-                Failure::Rejected(_, login) => Some(login),
-                _ => None,
-            },
-            is_queued: matches!(failure, Failure::Queued(_)),
-        };
-        match failure {
-            Failure::Queued(error) => {
-                self.full = Some(full);
-                if self.progress.has_responded() && !self.progress.is_stuck(now) {
-                    error.with_kind(ErrorKind::PoolBusy).described_as(QUEUED)
-                } else {
-                    error
-                }
-            }
-            Failure::Other(error) => {
-                self.record_outage(now);
-                error
-            }
-            Failure::PoolFull(error) => {
-                self.full = Some(full);
-                self.rejections.reset();
-                self.judge(error, now)
-            }
-            Failure::Rejected(error, _) => {
-                self.full = Some(full);
-                let needs_response = full.has_room() || matches!(error.kind(), ErrorKind::Code(_));
-                let is_silent = needs_response && self.silent_runs >= MAX_SILENT_RUNS;
-                if self.rejections.record(&error, now) && !is_silent && !self.has_lost_database {
-                    self.judge(error, now)
-                } else {
-                    error
-                }
-            }
-        }
-    }
+            finding,
+        });
 
-    /// Converts the error of a run that found the pool full. The server's own text is kept.
-    fn judge(&self, error: ServerError, now: Instant) -> ServerError {
-        if !self.progress.has_responded() {
+        if !is_excused || !self.progress.has_responded() {
             error
         } else if self.progress.is_stuck(now) {
             error.with_kind(ErrorKind::PoolStuck(self.progress.timeout))
+        } else if finding == Finding::Queued {
+            error.with_kind(ErrorKind::PoolBusy).described_as(QUEUED)
         } else {
             error.with_kind(ErrorKind::PoolBusy)
         }
@@ -284,11 +244,15 @@ impl PoolMonitor {
             Some(pool) => diagnose(pool.as_ref(), deadline, is_queued, queries).await,
             // A dedicated connection is replaced after a timeout, so it needs no separate login.
             None => queries.await.map_err(|error| {
-                if error.is_queued() {
-                    Failure::Queued(error)
-                } else {
-                    Failure::Other(error)
-                }
+                let is_queued = error.is_queued();
+                (
+                    error,
+                    if is_queued {
+                        Finding::Queued
+                    } else {
+                        Finding::Outage
+                    },
+                )
             }),
         };
         let failure = match result {
@@ -299,7 +263,7 @@ impl PoolMonitor {
             Err(failure) => failure,
         };
 
-        if self.state.borrow().awaits_ping(&failure) {
+        if self.state.borrow().awaits_ping(&failure.0, failure.1) {
             let mut states = self.state.subscribe();
             let response = states.wait_for(|state| state.silent_runs == 0);
             // Without a response, the failure is judged as it is.
@@ -354,15 +318,16 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
             let _ = receiver.changed().await;
             continue;
         };
-        if full.has_room() && !pool.has_idle_connection() {
+        // Such a pool would log in for a ping instead of queueing it. Each of those logins would
+        // fail, and count towards the lockout of the account.
+        if full.finding == Finding::RejectedInPool && !pool.has_idle_connection() {
             sleep(IDLE_POLL_INTERVAL).await;
             continue;
         }
 
-        let (pings, limit) = if full.is_queued {
-            (&mut in_pooler, 1)
-        } else {
-            (&mut in_pool, MAX_PINGS)
+        let (pings, limit) = match full.finding {
+            Finding::Queued => (&mut in_pooler, 1),
+            _ => (&mut in_pool, MAX_PINGS),
         };
         while pings.try_join_next().is_some() {}
         if pings.len() < limit {
@@ -378,16 +343,16 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
 async fn ping(pool: Arc<dyn Pool>, state: watch::Sender<State>, full: FullPool) {
     let limit = state.borrow().progress.timeout;
     let query = async {
-        if full.is_queued {
+        match full.finding {
             // A longer time could overflow the deadline.
-            return pool.ping(limit.min(Duration::from_hours(24))).await;
+            Finding::Queued => pool.ping(limit.min(Duration::from_hours(24))).await,
+            Finding::PoolFull | Finding::Outage => pool.ping(full.query_timeout).await,
+            Finding::RejectedInPool | Finding::RejectedOutside => {
+                let result = pool.ping_database(full.query_timeout).await;
+                state.send_modify(|state| state.record_database(&result));
+                result
+            }
         }
-        if full.rejected.is_none() {
-            return pool.ping(full.query_timeout).await;
-        }
-        let result = pool.ping_database(full.query_timeout).await;
-        state.send_modify(|state| state.record_database(&result));
-        result
     };
 
     // A pool may test or open a connection while the ping waits, and that can hang.
@@ -557,7 +522,7 @@ mod tests {
 
     #[test]
     fn only_a_known_rejection_beside_a_full_pool_needs_no_prompt_response() {
-        use LoginOrigin::{OfPool, Outside};
+        use Finding::{RejectedInPool as OfPool, RejectedOutside as Outside};
         let unknown = ErrorKind::Code("XX000".into());
         for (kind, login, is_busy) in [
             (ErrorKind::Credentials, Outside, [true, true]),
@@ -571,7 +536,7 @@ mod tests {
 
             let found = is_busy.map(|_| {
                 state.record_run(now);
-                let failure = Failure::Rejected(ServerError::new(kind.clone()), login);
+                let failure = (ServerError::new(kind.clone()), login);
                 *state.record_failure(failure, RUN, now).kind() == ErrorKind::PoolBusy
             });
             assert_eq!(found, is_busy, "{kind:?} {login:?}");
@@ -593,7 +558,7 @@ mod tests {
         ] {
             state.record_database(&ping.clone().map_err(ServerError::new));
             let error = ServerError::new(DatabaseDenied);
-            let failure = Failure::Rejected(error, LoginOrigin::Outside);
+            let failure = (error, Finding::RejectedOutside);
             let error = state.record_failure(failure, RUN, now);
             assert_eq!(*error.kind(), expected, "{ping:?}");
         }

@@ -43,21 +43,25 @@ where
 /// Runs `query` on a connection of a pool, and returns the connection to the pool if `keep` accepts
 /// the response.
 ///
-/// If the future is dropped before the answer arrives, for example at a deadline, `close` removes
-/// the connection from the pool. Otherwise the next user of the connection could read the late
-/// answer.
+/// Without a response, as at `deadline` or if the future is dropped, `close` removes the connection
+/// from the pool. Otherwise the next user of the connection could read the late response.
+///
+/// # Errors
+///
+/// `query` fails, or `deadline` passes.
 pub async fn with_connection<C, T>(
     connection: C,
     close: fn(C),
-    query: impl AsyncFnOnce(&mut C) -> T,
-    keep: impl FnOnce(&T) -> bool,
-) -> T {
+    deadline: Instant,
+    query: impl AsyncFnOnce(&mut C) -> Result<T, ServerError>,
+    keep: impl FnOnce(&Result<T, ServerError>) -> bool,
+) -> Result<T, ServerError> {
     let mut connection = guard(connection, close);
-    let answer = query(&mut connection).await;
-    if keep(&answer) {
+    let response = within(deadline, Stage::Query, query(&mut connection)).await?;
+    if keep(&response) {
         drop(ScopeGuard::into_inner(connection));
     }
-    answer
+    response
 }
 
 /// A query that owns everything it needs, such as its connection.
@@ -90,16 +94,13 @@ mod tests {
     async fn a_connection_is_returned_after_an_answer_and_closed_without_one() {
         let (events, received) = channel();
         let connection = || Connection(events.clone());
-        let answer = with_connection(connection(), close, async |_| 7, |_| true).await;
-        assert_eq!(answer, 7);
+        let deadline = clock::now() + Duration::from_secs(2);
+        let answer = with_connection(connection(), close, deadline, async |_| Ok(7), |_| true);
+        assert_eq!(answer.await.unwrap(), 7);
         assert_eq!(received.try_iter().collect::<Vec<_>>(), ["dropped"]);
 
-        let hangs = with_connection(
-            connection(),
-            close,
-            async |_| pending::<()>().await,
-            |()| true,
-        );
+        let hang = async |_: &mut Connection| pending::<Result<(), _>>().await;
+        let hangs = with_connection(connection(), close, deadline, hang, |_| true);
         let late = timeout(Duration::from_secs(1), hangs).await;
         assert!(late.is_err());
         assert_eq!(
@@ -120,14 +121,16 @@ mod tests {
             (48, 6, Err(TimedOut(Stage::Pool)), "closed"),
         ] {
             let (events, received) = channel();
-            let respond = async move |_: &mut Connection| sleep(Duration::from_secs(latency)).await;
-            let query = with_connection(Connection(events), close, respond, |()| true);
+            let respond = async move |_: &mut Connection| {
+                sleep(Duration::from_secs(latency)).await;
+                Ok(())
+            };
+            let query = |end| with_connection(Connection(events), close, end, respond, |_| true);
             let start = clock::now();
             sleep(Duration::from_secs(wait)).await;
 
             let deadline = start + Duration::from_secs(50);
-            let result =
-                query_after_wait(start, deadline, |end| within(end, Stage::Query, query)).await;
+            let result = query_after_wait(start, deadline, query).await;
             assert_eq!(result.map_err(|error| error.kind().clone()), expected);
             assert!(clock::now() <= deadline);
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use deadpool::managed::Manager as _;
 use deadpool_redis::Connection;
-use health_connection::{Pool, SeparateLogin, ServerError, Stage, with_connection, within};
+use health_connection::{Pool, SeparateLogin, ServerError, now, with_connection};
 
 use crate::error::{pool_error, pool_login_error, server_error};
 
@@ -35,14 +35,13 @@ impl Pool for SharedPool {
     }
 
     async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
-        let query = with_connection(
-            self.acquire().await?,
-            |connection| drop(Connection::take(connection)),
-            async |connection: &mut Connection| redis::cmd("PING").exec_async(connection).await,
-            Result::is_ok,
-        );
-        let response = within(health_connection::now() + timeout, Stage::Query, query).await?;
-        response.map_err(server_error)
+        let connection = self.acquire().await?;
+        let close = |connection| drop(Connection::take(connection));
+        let ping = async |connection: &mut Connection| {
+            let response = redis::cmd("PING").exec_async(connection).await;
+            response.map_err(server_error)
+        };
+        with_connection(connection, close, now() + timeout, ping, Result::is_ok).await
     }
 
     /// Redis has no pooler that queues commands, so the `PING` counts as a part of the login.

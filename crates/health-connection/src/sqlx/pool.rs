@@ -75,26 +75,15 @@ where
         let start = clock::now();
         let connection = within(deadline, Stage::Pool, self.acquire()).await??;
 
-        let send = Self::send(connection, sql.to_owned(), self.classify, parse, keep);
-        let query = async move |end| within(end, Stage::Query, send).await?;
-        query_after_wait(start, deadline, query).await
-    }
-
-    async fn send<T>(
-        connection: PoolConnection<DB>,
-        sql: String,
-        classify: Classify,
-        parse: impl FnOnce(Vec<DB::Row>, f64) -> T,
-        keep: impl FnOnce(&Result<T, ServerError>) -> bool,
-    ) -> Result<T, ServerError> {
-        let query = async |connection: &mut PoolConnection<DB>| {
+        let sql = sql.to_owned();
+        let classify = self.classify;
+        let send = async move |connection: &mut PoolConnection<DB>| {
             let result = timed(connection.fetch_all(raw_sql(&sql))).await;
-            match result {
-                Ok((rows, latency_ms)) => Ok(parse(rows, latency_ms)),
-                Err(error) => Err(server_error(error, classify)),
-            }
+            let (rows, latency_ms) = result.map_err(|error| server_error(error, classify))?;
+            Ok(parse(rows, latency_ms))
         };
-        with_connection(connection, close, query, keep).await
+        let query = |end| with_connection(connection, close, end, send, keep);
+        query_after_wait(start, deadline, query).await
     }
 
     async fn ping_with(&self, alternatives: &[&str], timeout: Duration) -> Result<(), ServerError> {
@@ -109,8 +98,7 @@ where
             }
             result.map_err(|error| server_error(error, self.classify))
         };
-        let query = with_connection(connection, close, query, |_| true);
-        within(clock::now() + timeout, Stage::Query, query).await?
+        with_connection(connection, close, clock::now() + timeout, query, |_| true).await
     }
 
     async fn acquire(&self) -> Result<PoolConnection<DB>, ServerError> {

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use deadpool::managed::Manager as _;
 use deadpool_postgres::{ClientWrapper, Object, Pool, PoolError, TimeoutType};
 use health_connection::{
-    ErrorKind, SeparateLogin, ServerError, Stage, query_after_wait, with_connection, within,
+    ErrorKind, SeparateLogin, ServerError, Stage, now, query_after_wait, with_connection, within,
 };
 use tokio_postgres::Client;
 
@@ -23,7 +23,7 @@ impl From<Pool> for ConnectionSource {
 #[async_trait]
 impl Executor for Pool {
     async fn query(&self, sql: &str, target: Target, deadline: Instant) -> Response {
-        let start = health_connection::now();
+        let start = now();
         let connection = within(deadline, Stage::Connect, self.get()).await;
         let connection = connection.map_err(|error| {
             let pool = self.status();
@@ -59,12 +59,7 @@ impl health_connection::Pool for SharedPool {
 
     async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
         let connection = self.0.get().await.map_err(pool_error)?;
-        let query = query_on(
-            connection,
-            PING,
-            Target::Any,
-            health_connection::now() + timeout,
-        );
+        let query = query_on(connection, PING, Target::Any, now() + timeout);
         query.await.map(drop)
     }
 
@@ -79,13 +74,10 @@ impl health_connection::Pool for SharedPool {
 /// Sends `sql`. Closes the connection if there is no response by `deadline`, or if the response
 /// misses `target`.
 async fn query_on(connection: Object, sql: &str, target: Target, deadline: Instant) -> Response {
-    let query = with_connection(
-        connection,
-        |connection| drop(Object::take(connection)),
-        async |connection: &mut Object| send(connection, sql).await,
-        |result| !target.is_missed(result),
-    );
-    within(deadline, Stage::Query, query).await?
+    let close = |connection| drop(Object::take(connection));
+    let query = async |connection: &mut Object| send(connection, sql).await;
+    let keep = |response: &Response| !target.is_missed(response);
+    with_connection(connection, close, deadline, query, keep).await
 }
 
 /// Opens a connection that does not belong to the pool.
