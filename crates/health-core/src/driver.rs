@@ -2,6 +2,7 @@
 //!
 //! User code never runs under the lock.
 
+pub(crate) mod resource;
 pub(crate) mod runner;
 pub(crate) mod stall;
 pub(crate) mod tasks;

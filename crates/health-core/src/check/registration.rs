@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::check::Check;
 use crate::check::config::CheckConfig;
+use crate::driver::resource::{HeldResource, Resource};
 use crate::model::spec::Spec;
 use crate::sanitize::error_chain;
 
@@ -16,6 +17,7 @@ use crate::sanitize::error_chain;
 pub struct Registration {
     pub(crate) spec: Spec,
     pub(crate) check: Arc<dyn Check>,
+    pub(crate) resource: Option<Arc<dyn Resource>>,
     pub(super) configs: Vec<CheckConfig>,
 }
 
@@ -32,8 +34,17 @@ impl Registration {
                 ..Spec::new(name)
             },
             check: Arc::new(check),
+            resource: None,
             configs: Vec::new(),
         }
+    }
+
+    pub(crate) fn into_parts(self) -> (Spec, Arc<dyn Check>, Option<HeldResource>) {
+        let held = self.resource.map(|resource| HeldResource {
+            check: self.spec.name.clone(),
+            resource,
+        });
+        (self.spec, self.check, held)
     }
 
     /// Returns the options that were set so far.

@@ -21,7 +21,7 @@ pub enum Phase {
     StopServices,
     /// Buffers are written.
     Flush,
-    /// Pools, files and connections are closed.
+    /// Pools, files and connections are closed. A `SqliteCheck` is disabled before this phase.
     CloseResources,
     /// Parts that must outlive all others stop, such as the health endpoint.
     Final,
