@@ -1,27 +1,31 @@
 //! The check of a database file.
 
 use std::collections::HashSet;
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use health_connection::{ErrorKind, InFlight, Progress, ServerError, Stage, timed, within};
-use health_core::integration::{HumanDuration, lock};
+use health_core::integration::{HumanDuration, Resource, holds_resource, lock};
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
-use sqlx::sqlite::SqliteConnectOptions;
-use sqlx::{ConnectOptions, Connection, Error, query_scalar};
+use sqlx::{Error, SqliteConnection, query_scalar};
 
 use crate::NAME;
-use crate::error::{is_busy, is_hot_journal, sqlite_error};
+use crate::connections::{Connections, Mode, ReadOptions};
+use crate::error::{cannot_open, is_busy, is_hot_journal, lacks_extension, message, sqlite_error};
 use crate::path::trim;
 use crate::search::is_disturbed;
-use crate::writer::{Access, file_version, wait_for_access};
+use crate::writer::{Access, file_version, file_without_wal, wait_for_access};
 
 /// The longest that a run waits for the lock of another connection.
 const MAX_BUSY_TIMEOUT: Duration = Duration::from_secs(30);
 /// A read without a lock can fail because of a commit at the same moment, so it is repeated.
 const MAX_UNLOCKED_READS: usize = 10;
+/// A full-text table that [lacks an extension](lacks_extension) may report that as a finding, which
+/// ends with these words.
+const FAILED_STATEMENT: &str = ": SQL logic error";
 
 /// Checks that a database file can be opened and read. Optionally it also checks that the file is
 /// not damaged.
@@ -33,8 +37,8 @@ const MAX_UNLOCKED_READS: usize = 10;
 /// | has a hot journal from a crash, which the service rolls back when it next reads | degraded |
 /// | has 0 bytes, which SQLite reads as a database without tables | degraded |
 ///
-/// Each run opens the file again, so it notices a file that was deleted. It does not notice that
-/// another valid database has replaced the file, and it never creates the file.
+/// Each run reads the file that is now at the path, so it notices a file that was deleted. It does
+/// not notice that another valid database has replaced the file, and it never creates the file.
 ///
 /// The check is registered as `sqlite`, is non-critical, and runs every 5 s with a timeout of 5 s.
 /// It becomes unhealthy after 3 failures, and recovers after 2 successes. Its detail is
@@ -49,6 +53,15 @@ const MAX_UNLOCKED_READS: usize = 10;
 /// So it does not notice a stuck writer in WAL mode, where writers do not block readers. To check
 /// that the file's directory is writable and has space left, use `DiskCheck::require_writable` from
 /// `health-checks`.
+///
+/// # When the file is open
+///
+/// On Unix, closing a file releases a lock that the service takes at the same moment. So the check
+/// keeps a file without WAL open, until the path has another inode, owner or permissions. A file in
+/// WAL mode is open only during a run, so that the service can remove its log.
+///
+/// A shutdown disables the check before the `CloseResources` phase, and waits up to 1 s for it to
+/// close the file. [`Health::stop`](health_core::Health::stop) waits in the same way.
 ///
 /// # Examples
 ///
@@ -79,6 +92,8 @@ pub struct SqliteCheck {
 struct DatabaseFile {
     path: PathBuf,
     quick_check: bool,
+    /// Locked during a run. `None` after the node has stopped the check.
+    connections: Arc<tokio::sync::Mutex<Option<Connections>>>,
 }
 
 /// The state of the file, and the latency of a read that has succeeded, in milliseconds.
@@ -93,6 +108,8 @@ enum FileState {
     HotJournal,
     /// Writes have disturbed every search for damage.
     Disturbed,
+    /// The search needs something that only the service's connections have, as this error says.
+    Unsearchable(String),
     /// The first problem that `quick_check` has found.
     Damaged(String),
 }
@@ -108,6 +125,7 @@ impl SqliteCheck {
             file: DatabaseFile {
                 path: path.into(),
                 quick_check: false,
+                connections: Arc::new(Some(Connections::default()).into()),
             },
             in_flight: tokio::sync::Mutex::default(),
             progress: Mutex::default(),
@@ -131,6 +149,9 @@ impl SqliteCheck {
     /// If writes disturb every search, the check is degraded, because it does not know whether the
     /// file is damaged. Use WAL for a file that is written without pause.
     ///
+    /// The check is also degraded if the search needs a custom collation, function or tokenizer,
+    /// which only the service's connections have. Run the pragma in a custom check there.
+    ///
     /// [`PRAGMA quick_check`]: https://www.sqlite.org/pragma.html#pragma_quick_check
     pub fn enable_quick_check(mut self) -> Self {
         self.file.quick_check = true;
@@ -151,6 +172,9 @@ impl SqliteCheck {
             FileState::Disturbed => Outcome::degraded(
                 "the sqlite database changed during every search for damage, which WAL avoids",
             ),
+            FileState::Unsearchable(error) => Outcome::degraded(format!(
+                "the sqlite database is readable, but cannot be searched for damage: {error}"
+            )),
             FileState::Damaged(damage) => {
                 let error = ServerError::new(ErrorKind::Specific("found damage in the file"));
                 error.quoting(damage).outcome(NAME)
@@ -171,7 +195,8 @@ impl SqliteCheck {
 
 impl From<SqliteCheck> for Registration {
     fn from(check: SqliteCheck) -> Self {
-        Self::new(NAME, check)
+        let check = Arc::new(check);
+        holds_resource(Self::new(NAME, Arc::clone(&check)), check)
             .description("a SQLite database")
             .thresholds(3, 2)
     }
@@ -217,35 +242,70 @@ impl Check for SqliteCheck {
     }
 }
 
+#[doc(hidden)]
+#[async_trait]
+impl Resource for SqliteCheck {
+    async fn close(&self) {
+        self.in_flight.wait().await;
+        let connections = self.file.connections.lock().await.take();
+        if let Some(mut connections) = connections {
+            connections.retain(None).await;
+        }
+    }
+}
+
 impl DatabaseFile {
+    async fn examine(&self, deadline: Instant) -> Result<Examination, ServerError> {
+        let mut connections = self.connections.lock().await;
+        let connections = connections.as_mut();
+        let connections = connections.ok_or_else(|| other("the check has stopped"))?;
+
+        connections
+            .retain(file_without_wal(&self.path).await.map_err(other)?)
+            .await;
+        let examined = self.find_state(connections, deadline).await;
+        // The file may have switched to WAL during the run.
+        connections
+            .retain(file_without_wal(&self.path).await.map_err(other)?)
+            .await;
+        examined
+    }
+
     /// Reads the file without a lock if possible. A fault is reported only if a read with a lock
     /// confirms it.
-    async fn examine(&self, deadline: Instant) -> Result<Examination, ServerError> {
+    async fn find_state(
+        &self,
+        connections: &mut Connections,
+        deadline: Instant,
+    ) -> Result<Examination, ServerError> {
         let waits_until = health_connection::now() + busy_timeout(deadline);
+        let mut unlocked = ReadOptions {
+            mode: Mode::Unlocked,
+            busy_timeout: Duration::ZERO,
+            ignores_size: false,
+        };
         let mut sizes = HashSet::new();
         let mut findings = Vec::new();
         let first_version = file_version(&self.path).await;
         loop {
-            let access = wait_for_access(&self.path, waits_until).await;
-            match access.map_err(|error| ServerError::new(ErrorKind::Other).quoting(error))? {
+            match wait_for_access(&self.path, waits_until)
+                .await
+                .map_err(other)?
+            {
                 Access::WithoutLock => {}
                 Access::WithLock => break,
                 Access::Denied => return Ok((FileState::Locked, None)),
             }
 
-            // Unlike the `unix-none` VFS, `immutable` keeps the process's locks when it closes.
-            let mut unlocked = SqliteConnectOptions::new().immutable(true);
-            if sizes.len() > 1 && !self.quick_check {
-                // SQLite takes an immutable file that has grown since it was opened for a truncated
-                // one. This pragma skips that test, and the connection stays read-only.
-                unlocked = unlocked.pragma("writable_schema", "ON");
-            }
-            match timed(self.read(unlocked)).await {
-                Ok((state @ (FileState::Readable | FileState::Empty), latency_ms)) => {
-                    return Ok((state, Some(latency_ms)));
-                }
+            unlocked.ignores_size = sizes.len() > 1 && !self.quick_check;
+            match self.read(connections, unlocked).await {
                 Ok((FileState::Damaged(damage), _)) => findings.push(damage),
-                Ok(_) => break,
+                Ok((state, latency_ms)) => return Ok((state, Some(latency_ms))),
+                // The file is in WAL mode, but has no log. A read with a lock would create one.
+                Err(error) if cannot_open(&error) && unlocked.mode == Mode::Unlocked => {
+                    unlocked.mode = Mode::Immutable;
+                    continue;
+                }
                 Err(error) => findings.push(error.to_string()),
             }
 
@@ -261,8 +321,12 @@ impl DatabaseFile {
             break;
         }
 
-        let locking = SqliteConnectOptions::new().busy_timeout(busy_timeout(deadline));
-        match timed(self.read(locking)).await {
+        let locking = ReadOptions {
+            mode: Mode::Locking,
+            busy_timeout: busy_timeout(deadline),
+            ignores_size: false,
+        };
+        match self.read(connections, locking).await {
             Ok((state, latency_ms)) => Ok((state, Some(latency_ms))),
             Err(error) if is_busy(&error) => Ok((FileState::Locked, None)),
             Err(error) if is_hot_journal(&error) => Ok((FileState::HotJournal, None)),
@@ -270,36 +334,50 @@ impl DatabaseFile {
         }
     }
 
-    /// Only SQLite may open the file: closing any other descriptor of it would release all locks of
-    /// the process.
-    async fn read(&self, options: SqliteConnectOptions) -> Result<FileState, Error> {
-        let options = options
-            .filename(&self.path)
-            .read_only(true)
-            .disable_statement_logging();
-        let trimmed = trim(&self.path);
-        let mut connection = match options.connect().await {
-            Err(_) if trimmed != self.path => options.filename(trimmed).connect().await?,
-            connected => connected?,
-        };
-
-        // One statement, so that the run waits for a lock only once.
-        let pages =
-            "SELECT page_count FROM pragma_page_count, (SELECT count(*) FROM sqlite_master)";
-        let pages: i64 = query_scalar(pages).fetch_one(&mut connection).await?;
-        let mut state = FileState::Readable;
-        if pages == 0 {
-            state = FileState::Empty;
-        } else if self.quick_check {
-            let search = query_scalar::<_, String>("PRAGMA quick_check(1)");
-            let found = search.fetch_one(&mut connection).await?;
-            if found != "ok" {
-                state = FileState::Damaged(found);
-            }
-        }
-        connection.close().await?;
-        Ok(state)
+    /// Returns what one read has found, and its latency in milliseconds.
+    async fn read(
+        &self,
+        connections: &mut Connections,
+        options: ReadOptions,
+    ) -> Result<(FileState, f64), Error> {
+        let mut connection = connections.take(&self.path, options.mode).await?;
+        let result = timed(query(&mut connection, options, self.quick_check)).await;
+        connections
+            .release(options.mode, connection, result.as_ref().err())
+            .await;
+        result
     }
+}
+
+async fn query(
+    connection: &mut SqliteConnection,
+    options: ReadOptions,
+    quick_check: bool,
+) -> Result<FileState, Error> {
+    options.apply(connection).await?;
+
+    // One statement, so that the run waits for a lock only once.
+    let pages = "SELECT page_count FROM pragma_page_count, (SELECT count(*) FROM sqlite_master)";
+    let pages: i64 = query_scalar(pages).fetch_one(&mut *connection).await?;
+    if pages == 0 {
+        return Ok(FileState::Empty);
+    }
+    if !quick_check {
+        return Ok(FileState::Readable);
+    }
+
+    let search = query_scalar::<_, String>("PRAGMA quick_check(1)");
+    match search.fetch_one(connection).await {
+        Ok(found) if found == "ok" => Ok(FileState::Readable),
+        Ok(found) if found.ends_with(FAILED_STATEMENT) => Ok(FileState::Unsearchable(found)),
+        Ok(found) => Ok(FileState::Damaged(found)),
+        Err(error) if lacks_extension(&error) => Ok(FileState::Unsearchable(message(&error))),
+        Err(error) => Err(error),
+    }
+}
+
+fn other(error: impl Display) -> ServerError {
+    ServerError::new(ErrorKind::Other).quoting(error)
 }
 
 /// How long a step may wait for a lock, so that a lock that is held too long is reported as a lock,

@@ -13,6 +13,12 @@ pub(crate) fn sqlite_error(error: Error) -> ServerError {
     }
 }
 
+/// SQLite's own words, without the prefix that sqlx adds.
+pub(crate) fn message(error: &Error) -> String {
+    let from_sqlite = error.as_database_error();
+    from_sqlite.map_or_else(|| error.to_string(), |error| error.message().to_owned())
+}
+
 /// Whether another connection has the lock that is needed.
 pub(crate) fn is_busy(error: &Error) -> bool {
     matches!(code(error), Some(5 | 6))
@@ -22,6 +28,23 @@ pub(crate) fn is_busy(error: &Error) -> bool {
 pub(crate) fn is_hot_journal(error: &Error) -> bool {
     const READONLY_ROLLBACK: u32 = 776;
     extended_code(error) == Some(READONLY_ROLLBACK)
+}
+
+/// Whether SQLite cannot open the file or its log.
+pub(crate) fn cannot_open(error: &Error) -> bool {
+    code(error) == Some(14)
+}
+
+/// Whether SQLite cannot run a valid statement, because the schema names a collation, function or
+/// tokenizer that the connection lacks. Damage has other codes.
+pub(crate) fn lacks_extension(error: &Error) -> bool {
+    code(error) == Some(1)
+}
+
+/// Whether the error may be due to the connection, such as a stale descriptor, or the text encoding
+/// of a database that was overwritten.
+pub(crate) fn needs_new_connection(error: &Error) -> bool {
+    matches!(code(error), None | Some(1 | 10 | 14))
 }
 
 /// Whether the error lasts until an operator acts: a wrong schema, a full disk, or a file that is

@@ -21,6 +21,7 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;
+mod connections;
 mod error;
 #[cfg(feature = "cluster")]
 mod file_system;

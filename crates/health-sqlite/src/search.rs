@@ -6,7 +6,12 @@
 use crate::writer::FileVersion;
 
 /// Writes cause these findings again and again, and they name no place in the file.
-const VAGUE_FINDINGS: [&str; 2] = ["database disk image is malformed", "wrong # of entries"];
+const VAGUE_FINDINGS: [&str; 3] = [
+    "database disk image is malformed",
+    "wrong # of entries",
+    // SQLite takes the journal of a commit that has just ended for a hot one.
+    "attempt to write a readonly database",
+];
 /// How many searches of a changing file must agree.
 const MIN_AGREEMENT: usize = 3;
 
@@ -32,7 +37,7 @@ mod tests {
 
     #[test]
     fn only_findings_that_agree_count_in_a_changing_file() {
-        let [malformed, count] = VAGUE_FINDINGS;
+        let [malformed, count, journal] = VAGUE_FINDINGS;
         let version = |size| FileVersion {
             size,
             modified: None,
@@ -47,6 +52,7 @@ mod tests {
             (&["page 4", "page 5", "page 4", "page 4"], Some(2), true),
             (&[malformed; 3], Some(2), true),
             (&[count; 3], Some(2), true),
+            (&[journal; 3], Some(2), true),
         ] {
             let findings: Vec<_> = findings.iter().map(ToString::to_string).collect();
             let found = is_disturbed(&findings, Some(version(1)), size.map(version));

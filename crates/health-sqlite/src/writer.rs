@@ -16,6 +16,7 @@ use health_core::integration::spawn_thread;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
+use crate::connections::FileId;
 use crate::locks::{WriteLock, write_lock};
 use crate::path::trim;
 
@@ -80,6 +81,16 @@ pub(crate) async fn file_version(path: &Path) -> Option<FileVersion> {
     version.await.ok()?
 }
 
+/// Identifies the file at `path`, unless it is missing or open in WAL mode.
+///
+/// # Errors
+///
+/// The system refuses a thread.
+pub(crate) async fn file_without_wal(path: &Path) -> io::Result<Option<FileId>> {
+    let identify = |path: &Path| FileId::of(&path.metadata().ok()?).filter(|_| !has_wal(path));
+    observe(path, identify).await
+}
+
 /// Calls `inspect` with the real path of the file, or returns `None` if the file is missing. Uses a
 /// separate thread, so that a disk that hangs blocks neither the runtime nor its shutdown.
 async fn observe<T: Send + 'static>(
@@ -99,7 +110,7 @@ async fn observe<T: Send + 'static>(
 impl Writer {
     /// Returns `None` if the file is open in WAL mode, where a reader does not block the writer.
     fn find(path: &Path) -> Option<Self> {
-        if with_suffix(path, "-wal").exists() {
+        if has_wal(path) {
             return None;
         }
         Some(Self {
@@ -121,6 +132,10 @@ impl Writer {
             (None, Some(_)) => Access::WithLock,
         }
     }
+}
+
+fn has_wal(path: &Path) -> bool {
+    with_suffix(path, "-wal").exists()
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

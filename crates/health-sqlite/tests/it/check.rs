@@ -16,7 +16,7 @@ use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{ConnectOptions, Connection, raw_sql};
 use tempfile::TempDir;
 
-async fn database(path: &Path) -> SqliteConnection {
+pub(crate) async fn database(path: &Path) -> SqliteConnection {
     let options = SqliteConnectOptions::new()
         .filename(path)
         .create_if_missing(true);
@@ -110,11 +110,11 @@ async fn a_lock_is_degraded_until_it_has_lasted_for_a_minute() {
     }
 }
 
-async fn execute(connection: &mut SqliteConnection, sql: &'static str) {
+pub(crate) async fn execute(connection: &mut SqliteConnection, sql: &'static str) {
     raw_sql(sql).execute(connection).await.unwrap();
 }
 
-async fn run(check: &SqliteCheck, timeout: Duration) -> (Status, String) {
+pub(crate) async fn run(check: &SqliteCheck, timeout: Duration) -> (Status, String) {
     let outcome = check.check(&CheckContext::for_test(timeout)).await;
     (outcome.status(), outcome.message().to_owned())
 }
@@ -330,5 +330,54 @@ async fn white_space_around_the_path_is_ignored_unless_that_file_exists() {
 
     for path in ["\n", ":memory:\n"] {
         assert!(SqliteCheck::new(path).validate().is_err(), "{path:?}");
+    }
+}
+
+/// The schemas name what only the service's connections have.
+#[tokio::test]
+async fn a_file_that_needs_the_services_extensions_cannot_be_searched() {
+    for (schema, missing, error) in [
+        (
+            "CREATE INDEX i ON orders (text COLLATE rtrim)",
+            "rtrim",
+            "no such collation sequence: custom",
+        ),
+        (
+            "CREATE TABLE t (a, b AS (upper(a)) NOT NULL)",
+            "upper",
+            "unknown function: custom",
+        ),
+        (
+            "CREATE VIRTUAL TABLE t USING fts5 (a, tokenize = porter); INSERT INTO t VALUES ('a')",
+            "porter",
+            "SQL logic error",
+        ),
+        (
+            "CREATE VIRTUAL TABLE t USING fts4 (a, compress=lower, uncompress=upper); \
+             INSERT INTO t VALUES ('a')",
+            "upper",
+            "FTS4 table",
+        ),
+    ] {
+        let directory = TempDir::new().unwrap();
+        let path = directory.path().join("shop.db");
+        let mut service = database(&path).await;
+        execute(&mut service, schema).await;
+        let search = SqliteCheck::new(&path).enable_quick_check();
+        assert_eq!(run(&search, WAIT_LIMIT).await.0, Status::Healthy);
+
+        execute(&mut service, "PRAGMA writable_schema = ON").await;
+        let rename = sqlx::query("UPDATE sqlite_master SET sql = replace(sql, ?, 'custom')");
+        rename.bind(missing).execute(&mut service).await.unwrap();
+        let (status, message) = run(&search, WAIT_LIMIT).await;
+        assert_eq!(status, Status::Degraded, "{schema}: {message}");
+        assert!(message.contains("cannot be searched"), "{message}");
+        assert!(message.contains(error), "{message}");
+        assert_state(&*result(SqliteCheck::new(&path)).await, true, "readable");
+
+        let file = std::fs::File::options().write(true).open(&path).unwrap();
+        file.set_len(2 * 4096).unwrap();
+        let (status, message) = run(&search, WAIT_LIMIT).await;
+        assert_eq!(status, Status::Unhealthy, "{schema}: {message}");
     }
 }
