@@ -13,6 +13,7 @@ mod certificate_check;
 mod chain;
 #[doc(hidden)]
 pub mod client;
+mod connection_thread;
 mod expectation;
 mod handshake;
 mod http_check;

@@ -4,24 +4,19 @@
 //! timeout.
 
 use std::error::Error;
-use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
-use std::sync::Arc;
 use std::time::Instant;
 
 use health_connection::Resolver;
-use health_core::integration::spawn_thread;
 use http_body_util::BodyExt as _;
 use reqwest::header::TRANSFER_ENCODING;
 use reqwest::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{Body, ClientBuilder, Method, Request, Response, StatusCode, Url, Version};
-use tokio::runtime::{self, Handle};
-use tokio::sync::{Mutex, OwnedMutexGuard, oneshot};
 use tokio::time::timeout_at;
 
+use super::connection_thread::Leases;
 use super::redirect;
 use crate::clock;
 use crate::net::connect::{RESERVE, resolve, timed_out};
@@ -40,19 +35,16 @@ pub struct Client {
     /// Follows only redirects of read-only requests to the same host, as the kubelet does.
     pub same_host_only: bool,
     resolver: Resolver,
-    /// Held by the [`ConnectionThread`] until it exits. A server that floods every request with
-    /// interim responses can therefore occupy only one thread.
-    turn: Arc<Mutex<()>>,
+    leases: Leases,
 }
 
-/// A clone has its own resolver and thread, so a lookup that hangs or a flood does not delay other
-/// clones.
+/// A clone has its own resolver and leases, so it does not wait for the requests of other clones.
 impl Clone for Client {
     fn clone(&self) -> Self {
         Self {
             tls: self.tls.clone(),
             resolver: Resolver::default(),
-            turn: Arc::default(),
+            leases: Leases::default(),
             ..*self
         }
     }
@@ -93,9 +85,7 @@ impl Client {
         max_body_bytes: usize,
         deadline: Instant,
     ) -> io::Result<BufferedResponse> {
-        let start =
-            async { ConnectionThread::start(Arc::clone(&self.turn).lock_owned().await).await };
-        let thread = wait_for_response(deadline, start).await?;
+        let thread = wait_for_response(deadline, self.leases.acquire()).await?;
 
         let mut redirects = 0;
         loop {
@@ -193,46 +183,6 @@ impl Client {
             // that has none.
             _ => Ok(reqwest::Client::builder().tls_certs_only([])),
         }
-    }
-}
-
-/// A dedicated thread that drives the connections of one request. Dropping it closes them.
-///
-/// hyper skips interim (1xx) responses for seconds without yielding, and reqwest cannot limit them.
-/// On the caller's runtime, a flood of them would delay the timeout and the service's tasks.
-struct ConnectionThread {
-    runtime: Handle,
-    _stop: oneshot::Sender<()>,
-}
-
-impl ConnectionThread {
-    /// Starts a thread that holds `turn` until it exits. If the system refuses the thread or its
-    /// runtime, the caller's runtime drives the connections, because the server may be healthy.
-    async fn start(turn: OwnedMutexGuard<()>) -> Self {
-        let (stop, stopped) = oneshot::channel();
-        let (sender, started) = oneshot::channel();
-        let _ = spawn_thread("health-http", move || {
-            let _turn = turn;
-            let mut builder = runtime::Builder::new_current_thread();
-            if let Ok(runtime) = builder.enable_all().build() {
-                let _ = sender.send(runtime.handle().clone());
-                let _ = runtime.block_on(stopped);
-            }
-        });
-        Self {
-            runtime: started.await.unwrap_or_else(|_| Handle::current()),
-            _stop: stop,
-        }
-    }
-
-    /// Awaits `work`. The sockets that it opens and the tasks that it spawns belong to the thread.
-    async fn run<T>(&self, work: impl Future<Output = T>) -> T {
-        let mut work = pin!(work);
-        poll_fn(|cx| {
-            let _entered = self.runtime.enter();
-            work.as_mut().poll(cx)
-        })
-        .await
     }
 }
 

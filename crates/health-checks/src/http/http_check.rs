@@ -55,6 +55,9 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// connections still work. To use the service's client and its connection pool instead, see
 /// [`with_client`](Self::with_client).
 ///
+/// - A request of the default client needs one file descriptor. All such requests share a thread
+///   outside the service's runtime. If a server blocks that thread with a flood of interim (1xx)
+///   responses, the requests in flight wait for it, and later ones get a new thread.
 /// - The default client follows no redirects; see [`max_redirects`](Self::max_redirects).
 /// - The server's certificate needs a subject alternative name. For a client certificate, see
 ///   [`Tls::client_certificate`].
@@ -90,7 +93,7 @@ struct Exchange {
 }
 
 enum HttpClient {
-    Own(Client),
+    Dedicated(Client),
     /// The service's client.
     Lent(reqwest::Client),
 }
@@ -105,7 +108,7 @@ impl HttpCheck {
     /// could be the end of an unencoded password, as in `https://user:a@b/c@host`. Write such an
     /// `@` as `%40`.
     pub fn new(url: &str) -> Self {
-        Self(Exchange::new(url, HttpClient::Own(Client::default()))).update(|exchange| {
+        Self(Exchange::new(url, HttpClient::Dedicated(Client::default()))).update(|exchange| {
             let has_tls = cfg!(any(feature = "aws-lc-rs", feature = "ring"));
             require(has_tls || !exchange.is_https(), missing_provider().problem)
         })
@@ -250,7 +253,7 @@ impl HttpCheck {
     /// client, which has its own redirect policy.
     pub fn max_redirects(self, max: u8) -> Self {
         self.update(|exchange| {
-            exchange.own_client("max_redirects")?.max_redirects = max;
+            exchange.dedicated_client("max_redirects")?.max_redirects = max;
             require(
                 max <= MAX_REDIRECTS,
                 format!("max_redirects is {max}; expected at most {MAX_REDIRECTS}"),
@@ -265,7 +268,7 @@ impl HttpCheck {
     /// client, which has its own TLS settings.
     pub fn tls(self, tls: Tls) -> Self {
         self.update(|exchange| {
-            exchange.own_client("tls")?.tls = tls;
+            exchange.dedicated_client("tls")?.tls = tls;
             require(
                 exchange.is_https(),
                 "TLS is configured, but the URL is not `https`",
@@ -312,9 +315,9 @@ impl Exchange {
         self.request.url().scheme() == "https"
     }
 
-    fn own_client(&mut self, option: &str) -> Result<&mut Client, String> {
+    fn dedicated_client(&mut self, option: &str) -> Result<&mut Client, String> {
         match &mut self.client {
-            HttpClient::Own(client) => Ok(client),
+            HttpClient::Dedicated(client) => Ok(client),
             HttpClient::Lent(_) => Err(format!(
                 "`{option}` does not apply to the service's client; set it when building the client"
             )),
@@ -327,7 +330,7 @@ impl Exchange {
 
     async fn fetch(&self, deadline: Instant) -> io::Result<BufferedResponse> {
         match &self.client {
-            HttpClient::Own(client) => {
+            HttpClient::Dedicated(client) => {
                 let request = self.request.try_clone();
                 let request = request.ok_or_else(|| io::Error::other("the body is a stream"))?;
                 client
@@ -348,7 +351,7 @@ impl Exchange {
         }
         let (tls, is_verified) = match &self.client {
             _ if !response.url.starts_with("https:") => ("none", true),
-            HttpClient::Own(client) => (client.tls.detail(), client.tls.is_verified()),
+            HttpClient::Dedicated(client) => (client.tls.detail(), client.tls.is_verified()),
             HttpClient::Lent(_) => ("as configured", true),
         };
         // The default client follows a redirect only if the user has asked for that.

@@ -10,6 +10,7 @@ mod leaks;
 mod lent_client;
 mod nginx;
 mod nonstandard;
+mod shared_thread;
 mod tcp;
 mod tls;
 mod zone;
