@@ -18,7 +18,8 @@ const LEASE_SECONDS: i64 = 300;
 /// An adapter that lets a `KeyValueCheck` from `health-checks` write to etcd and read the value
 /// back.
 ///
-/// Each value expires after 300 s.
+/// Each value expires after 300 s. The check's keys do not keep an `EtcdStore` from compacting
+/// etcd's history, whatever their prefix.
 #[derive(Debug)]
 #[must_use = "it does nothing until a check uses it"]
 pub struct EtcdKeyValue {
@@ -114,6 +115,14 @@ impl KeyValue for EtcdKeyValue {
         });
         delete.await.map_err(adapter_error)
     }
+}
+
+/// Whether a `KeyValueCheck` has written `value`. The user chooses the prefix of its keys, so they
+/// prove nothing.
+#[cfg(feature = "cluster")]
+pub(crate) fn is_check_value(value: &[u8]) -> bool {
+    let digits = value.strip_prefix(b"health-probe ");
+    digits.is_some_and(|digits| digits.len() == 64 && digits.iter().all(u8::is_ascii_hexdigit))
 }
 
 #[cfg(test)]

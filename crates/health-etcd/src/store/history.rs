@@ -1,4 +1,4 @@
-//! Reads etcd's history, and compacts it if only `health-cluster` has written to it.
+//! Reads etcd's history, and compacts it if only clusters and `KeyValueCheck`s have written to it.
 
 use etcd_client::{Error, GetOptions, KeyValue, ResponseHeader};
 use health_cluster::keys;
@@ -8,9 +8,13 @@ use super::ROOT;
 use super::snapshot::Snapshot;
 use crate::connection::ConnectionSource;
 use crate::error::{is_compacted, is_permission_denied};
+use crate::key_value::is_check_value;
 
-/// Limits the reads before one compaction. The next compaction continues from there.
-const MAX_SNAPSHOTS: usize = 200;
+/// Limits the reads before one compaction. The next compaction continues from there. Each deleted
+/// key takes about ten, and a `KeyValueCheck` deletes one in each run.
+const MAX_SNAPSHOTS: usize = 1_000;
+/// More keys than this outside [`ROOT`] are not read, because checks have only one each.
+const MAX_CHECK_KEYS: i64 = 1_000;
 /// etcd visits each key to count it. So if there are at least this many keys, they are counted only
 /// once between two compactions.
 const MANY_KEYS: i64 = 10_000;
@@ -129,11 +133,30 @@ impl<'a> Revisions<'a> {
         let options = GetOptions::new().with_prefix().with_keys_only();
         let options = options.with_revision(revision);
         let response = self.source.get(prefix, &options).await?;
-        let entry = |pair: &KeyValue| ((pair.key().into(), pair.create_revision()), pair.version());
-        Ok(Snapshot {
-            revision,
-            versions: response.kvs().iter().map(entry).collect(),
-        })
+        Ok(snapshot_of(revision, response.kvs()))
+    }
+
+    /// Reads all keys at `revision`. Returns `None` if one of them belongs to another client, or if
+    /// there are more than `limit`.
+    async fn snapshot_if_ours(&self, revision: i64, limit: i64) -> Result<Option<Snapshot>, Error> {
+        let at_revision = GetOptions::new().with_revision(revision);
+        let all_keys = at_revision.clone().with_all_keys().with_keys_only();
+        let response = self.source.get("", &all_keys.with_limit(limit)).await?;
+        if response.more() {
+            return Ok(None);
+        }
+
+        let keys = response.kvs().iter().map(KeyValue::key);
+        for key in keys.filter(|key| !key.starts_with(ROOT.as_bytes())) {
+            let Ok(key) = str::from_utf8(key) else {
+                return Ok(None);
+            };
+            let found = self.source.get(key, &at_revision).await?;
+            if !found.kvs().iter().all(|pair| is_check_value(pair.value())) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(snapshot_of(revision, response.kvs())))
     }
 
     /// Compacts all but the latest `keep` revisions, unless another client has a key or history.
@@ -147,9 +170,12 @@ impl<'a> Revisions<'a> {
             return Ok(());
         };
 
-        let our_keys = self.snapshot(ROOT, self.current).await?.versions.len();
-        let proven = if usize::try_from(keys) == Ok(our_keys) {
-            self.prove_ours(self.current - keep).await?
+        let options = GetOptions::new().with_prefix().with_count_only();
+        let options = options.with_revision(self.current);
+        let records = self.source.get(ROOT, &options).await?.count();
+        let proven = if keys - records <= MAX_CHECK_KEYS {
+            self.prove_ours(self.current - keep, keys + MANY_KEYS)
+                .await?
         } else {
             None
         };
@@ -176,9 +202,16 @@ impl<'a> Revisions<'a> {
     }
 
     /// Returns a revision, at most `end`, up to which all history is ours. Returns `None` if it
-    /// finds a write of another client.
-    async fn prove_ours(&self, end: i64) -> Result<Option<i64>, Error> {
-        let mut proven = self.snapshot(ROOT, self.cache.oldest).await?;
+    /// finds a key or a write of another client, or more than `max_keys` keys.
+    async fn prove_ours(&self, end: i64, max_keys: i64) -> Result<Option<i64>, Error> {
+        let snapshot = |revision| self.snapshot_if_ours(revision, max_keys);
+        if snapshot(self.current).await?.is_none() {
+            return Ok(None);
+        }
+        let Some(mut proven) = snapshot(self.cache.oldest).await? else {
+            return Ok(None);
+        };
+
         let mut step = self.count();
         for _ in 0..MAX_SNAPSHOTS {
             step = step.min(end - proven.revision);
@@ -186,7 +219,9 @@ impl<'a> Revisions<'a> {
                 break;
             }
 
-            let next = self.snapshot(ROOT, proven.revision + step).await?;
+            let Some(next) = snapshot(proven.revision + step).await? else {
+                return Ok(None);
+            };
             if next.is_only_ours_since(&proven) {
                 proven = next;
                 step *= 2;
@@ -197,5 +232,13 @@ impl<'a> Revisions<'a> {
             }
         }
         Ok(Some(proven.revision))
+    }
+}
+
+fn snapshot_of(revision: i64, pairs: &[KeyValue]) -> Snapshot {
+    let entry = |pair: &KeyValue| ((pair.key().into(), pair.create_revision()), pair.version());
+    Snapshot {
+        revision,
+        versions: pairs.iter().map(entry).collect(),
     }
 }

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions, GetOptions, Txn, TxnOp};
 use futures_util::future::join_all;
+use health_checks::distributed::KeyValueCheck;
 use health_cluster::{Cluster, Store, StoreError};
-use health_core::{CheckStatus, Health};
-use health_etcd::EtcdStore;
+use health_core::{Check as _, CheckContext, CheckStatus, Health};
+use health_etcd::{EtcdKeyValue, EtcdStore};
 use health_testkit::harness::{WAIT_LIMIT, eventually, until_async};
 use health_testkit::server::Server;
 use tokio::time::{sleep, timeout};
@@ -214,6 +215,54 @@ async fn the_history_of_a_deleted_key_stays_until_an_operator_compacts_it() {
     client.compact(deleted, None).await.unwrap();
     store.reclaim_space(true).await.unwrap();
     assert!(!is_readable(&client, deleted).await);
+}
+
+async fn run_key_value_check(client: &Client, prefix: &str) {
+    let check = KeyValueCheck::new(EtcdKeyValue::new(client.clone())).prefix(prefix);
+    let outcome = check.check(&CheckContext::for_test(WAIT_LIMIT)).await;
+    assert_ne!(outcome.status(), health_core::Status::Unhealthy);
+}
+
+#[tokio::test]
+async fn the_keys_of_a_key_value_check_are_ours() {
+    let (server, mut client) = start_etcd(&[]).await;
+    let store = open(&endpoint(&server));
+    run_key_value_check(&client, "health-probe").await;
+
+    // A process that exits during a run leaves its key behind.
+    let all = GetOptions::new().with_all_keys().with_revision(2);
+    let put = client
+        .get("", Some(all))
+        .await
+        .unwrap()
+        .take_kvs()
+        .remove(0);
+    client.put(put.key(), put.value(), None).await.unwrap();
+
+    for prefix in ["a", "orders/probe"].repeat(20) {
+        run_key_value_check(&client, prefix).await;
+        overwrite(&client, OUR_KEY, 10, 10).await;
+    }
+    let before = revision(&client).await;
+    overwrite(&client, OUR_KEY, LONG, 10).await;
+
+    store.reclaim_space(true).await.unwrap();
+    assert!(!is_readable(&client, before).await);
+}
+
+#[tokio::test]
+async fn a_key_that_only_resembles_that_of_a_key_value_check_keeps_its_history() {
+    const KEY: &str = "health-probe/1760000000/0123456789abcdef";
+    let (server, mut client) = start_etcd(&[]).await;
+    run_key_value_check(&client, "health-probe").await;
+    client.put(KEY, "an order", None).await.unwrap();
+    let written = revision(&client).await;
+    run_key_value_check(&client, "health-probe").await;
+    client.delete(KEY, None).await.unwrap();
+    overwrite(&client, OUR_KEY, LONG, 10).await;
+
+    open(&endpoint(&server)).reclaim_space(true).await.unwrap();
+    assert!(is_readable(&client, written).await);
 }
 
 /// Before version 3.6, any user may compact.
