@@ -12,6 +12,17 @@ use health_core::integration::error_chain;
 /// What messages call the file.
 pub(super) const NAME: &str = "libpq's root.crt";
 
+/// The errors of rustls for certificates that OpenSSL can verify.
+const UNSUPPORTED_FORMS: [&str; 4] = [
+    // X.509 version 1.
+    "UnsupportedCertVersion",
+    "UnsupportedSignatureAlgorithm",
+    // `CA:TRUE`, which `openssl req -x509` sets by default.
+    "CaUsedAsEndEntity",
+    // Such as a critical policy.
+    "UnsupportedCriticalExtension",
+];
+
 /// Returns the path of the file, if it exists.
 pub(super) fn find() -> Option<PathBuf> {
     let directory = if cfg!(windows) {
@@ -27,10 +38,9 @@ pub(super) fn needs_openssl(file: &[u8]) -> bool {
     String::from_utf8_lossy(file).contains("BEGIN TRUSTED CERTIFICATE")
 }
 
-/// Whether a handshake has failed because rustls cannot verify this form of certificate, such as
-/// X.509 version 1. The client exposes only the text of that error.
+/// Whether a handshake has failed because rustls cannot verify this form of certificate. The
+/// client exposes only the text of that error.
 pub(super) fn is_unsupported_form(error: &tokio_postgres::Error) -> bool {
     let text = error_chain(error);
-    let mut forms = ["UnsupportedCertVersion", "UnsupportedSignatureAlgorithm"].into_iter();
-    error.as_db_error().is_none() && forms.any(|form| text.contains(form))
+    error.as_db_error().is_none() && UNSUPPORTED_FORMS.iter().any(|form| text.contains(form))
 }

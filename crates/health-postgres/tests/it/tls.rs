@@ -309,6 +309,53 @@ async fn compare_old_forms_with_psql(path: &Path) {
     postgres::end(server);
 }
 
+/// Returns a root, and a server's certificate from it with this extension.
+fn issue_with(extension: &str) -> (String, Identity) {
+    let directory = tempfile::tempdir().unwrap();
+    let new = "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256";
+    for arguments in [
+        format!("{new} -subj /CN=root -keyout root.key -out root"),
+        format!(
+            "{new} -subj /CN=localhost -keyout key -out certificate -CA root -CAkey root.key \
+             -config /dev/null -addext subjectAltName=DNS:localhost -addext {extension}"
+        ),
+    ] {
+        let mut openssl = Command::new("openssl");
+        run_command(openssl.current_dir(&directory).args(arguments.split(' ')));
+    }
+
+    let [root, certificate, key] = ["root", "certificate", "key"]
+        .map(|name| fs::read_to_string(directory.path().join(name)).unwrap());
+    (root, Identity { certificate, key })
+}
+
+/// OpenSSL accepts these extensions in a server's certificate, and rustls does not.
+async fn compare_extensions_with_psql(path: &Path) {
+    for (extension, error) in [
+        ("basicConstraints=critical,CA:TRUE", "CaUsedAsEndEntity"),
+        (
+            "certificatePolicies=critical,2.23.140.1.2.1",
+            "UnsupportedCriticalExtension",
+        ),
+    ] {
+        let (root, identity) = issue_with(extension);
+        let server = start(identity, &root).await;
+        fs::write(path, root).unwrap();
+        let url = address("app", server.port).replace("127.0.0.1", "localhost");
+        let url = |query: &str| format!("{url}?gssencmode=disable&{query}");
+
+        for query in ["sslmode=allow", "sslmode=prefer", "sslmode=require"] {
+            assert!(compare_with_psql(&url(query), extension).await.is_some());
+        }
+
+        let named_root = format!("sslmode=require&sslrootcert={}", path.display());
+        for query in ["sslmode=verify-ca", "sslmode=verify-full", &named_root] {
+            assert_each(&url(query), Err(error)).await;
+        }
+        postgres::end(server);
+    }
+}
+
 #[test]
 fn root_crt_and_pggssencmode_refuse_what_they_refuse_in_psql() {
     let test = "tls::root_crt_and_pggssencmode_refuse_what_they_refuse_in_psql";
@@ -322,6 +369,7 @@ fn root_crt_and_pggssencmode_refuse_what_they_refuse_in_psql() {
         block_on(async {
             compare_each_root_with_psql(&path).await;
             compare_old_forms_with_psql(&path).await;
+            compare_extensions_with_psql(&path).await;
         });
     });
 }
