@@ -1,12 +1,12 @@
-//! Runs the custom check of `docs/checks.md` behind a lock on a real PostgreSQL.
-//! `docs/databases.md` has the same query.
+//! Runs the custom check of `docs/checks.md`, whose query has a parameter, behind a lock on a real
+//! PostgreSQL. `docs/databases.md` has the same query.
 
 use std::time::Duration;
 
 use health_core::CheckExt;
 use health_testkit::postgres;
-use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
+use sqlx::{Executor, PgPool, Row};
 
 include!(concat!(env!("OUT_DIR"), "/watch_orders.rs"));
 
@@ -23,7 +23,7 @@ fn pool(port: u16, size: u32) -> PgPool {
 /// Registers the guide's check without its limit on the server.
 fn watch_without_limit(health: &Health, pool: PgPool) -> Result<(), Error> {
     let check = check_fn_with_state("orders", pool, |pool| async move {
-        pool.fetch_one("SELECT count(*) FROM orders").await?;
+        sqlx::query(COUNT).bind("waiting").fetch_one(&pool).await?;
         Ok(())
     });
     health.register(check.timeout(Duration::from_secs(1)))
@@ -48,7 +48,10 @@ async fn run_behind_lock(
 async fn a_locked_table_uses_up_the_pool_only_without_a_limit_or_a_separate_pool() {
     let server = postgres::start().await;
     let migration = postgres::client(server.port).await;
-    for sql in ["CREATE TABLE orders ()", "BEGIN; LOCK TABLE orders"] {
+    for sql in [
+        "CREATE TABLE orders (state text)",
+        "BEGIN; LOCK TABLE orders",
+    ] {
         migration.batch_execute(sql).await.unwrap();
     }
     let pools = [(); 3].map(|()| pool(server.port, POOL_SIZE));
