@@ -64,10 +64,8 @@ fn nginx_tries_the_other_node() {
     pair.b.wait_for("/ready", 503);
     assert_eq!(answering(&front), only(&["503"]));
     let (code, body) = get(&format!("http://{front}/"));
-    assert_eq!(
-        (code, body.as_str()),
-        (503, r#"{"error":"no node is ready"}"#)
-    );
+    assert_eq!(code, 503);
+    assert!(body.starts_with(r#"{"status":"unhealthy""#), "{body}");
 
     pair.directory.write("db-a");
     pair.directory.write("db-b");
@@ -215,7 +213,7 @@ fn serve_failing_routes(runtime: &Runtime, id: &str, failures: &Arc<AtomicUsize>
     let failures = Arc::clone(failures);
     let fail = async move || {
         failures.fetch_add(1, Ordering::SeqCst);
-        StatusCode::SERVICE_UNAVAILABLE
+        (StatusCode::SERVICE_UNAVAILABLE, "sold out")
     };
     serve(runtime, routes(id).fallback(fail))
 }
@@ -266,6 +264,47 @@ fn a_post_runs_once_even_if_all_nodes_count_as_failed() {
     for sent in 1..=10 {
         run("curl", &["-sS", "--data", "order", &url], "");
         assert_eq!(failures.load(Ordering::SeqCst), sent);
+    }
+}
+
+#[test]
+fn the_503_of_a_route_reaches_the_client_with_its_body() {
+    let runtime = Runtime::new().unwrap();
+    let directory = Directory::new("nginx-body");
+    let [a, b] = ["a", "b"].map(|id| serve_failing_routes(&runtime, id, &Arc::default()));
+    let (mut nginx, front) = start(&directory, [&a, &b], "max_fails=2 fail_timeout=1h");
+    nginx.wait("both", || answering(&front) == only(&["a", "b"]));
+
+    let url = format!("http://{front}/orders");
+    for _ in 0..4 {
+        assert_eq!(get(&url), (503, "sold out".into()));
+        for method in ["POST", "PUT"] {
+            let (_, body) = run("curl", &["-sS", "-X", method, "--data", "order", &url], "");
+            assert_eq!(body, "sold out", "{method}");
+        }
+    }
+
+    drop(runtime);
+    assert_eq!(get(&url), (503, r#"{"error":"no node is ready"}"#.into()));
+}
+
+/// The header of the file says so.
+#[test]
+fn a_503_counts_as_a_failure_only_if_the_request_is_retried() {
+    let runtime = Runtime::new().unwrap();
+    let directory = Directory::new("nginx-only-posts");
+    let failures = Arc::default();
+    let a = serve_failing_routes(&runtime, "a", &failures);
+    let b = serve(&runtime, routes("b").fallback(async || "ok"));
+    let (mut nginx, front) = start(&directory, [&a, &b], "max_fails=2 fail_timeout=1h");
+    nginx.wait("both", || answering(&front) == only(&["a", "b"]));
+
+    let url = format!("http://{front}/orders");
+    for (method, expected) in [("POST", 5), ("PATCH", 5), ("PUT", 2), ("POST", 0)] {
+        for _ in 0..10 {
+            run("curl", &["-sS", "-X", method, &url], "");
+        }
+        assert_eq!(failures.swap(0, Ordering::SeqCst), expected, "{method}");
     }
 }
 
