@@ -121,3 +121,37 @@ impl ConnectionThread {
             .is_ok()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    /// Makes a request that leaves its thread blocked until the result is dropped.
+    async fn block(leases: &Leases) -> mpsc::Sender<()> {
+        let (unblock, unblocked) = mpsc::channel();
+        let (started, has_started) = tokio::sync::oneshot::channel();
+        let lease = leases.acquire().await;
+        lease.runtime.spawn(async move {
+            started.send(()).unwrap();
+            let _ = unblocked.recv();
+        });
+        has_started.await.unwrap();
+        unblock
+    }
+
+    #[tokio::test]
+    async fn a_client_blocks_at_most_two_threads_and_no_other_client() {
+        let flooded = Leases::default();
+        let first = block(&flooded).await;
+        let _second = block(&flooded).await;
+        assert_eq!(flooded.0.available_permits(), 0);
+
+        let other = Leases::default().acquire().await;
+        other.runtime.spawn(async {}).await.unwrap();
+
+        drop(first);
+        flooded.acquire().await;
+    }
+}

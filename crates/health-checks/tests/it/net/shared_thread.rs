@@ -5,13 +5,16 @@ use std::io::Write as _;
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use health_checks::http::HttpCheck;
-use health_core::{Check as _, CheckContext, Outcome, Status};
+use health_core::{Check as _, CheckContext, CheckExt, CheckState, Outcome, Status};
 use tokio::task::JoinHandle;
 
 use super::{assert_healthy, assert_times_out, raw, run_once};
-use crate::harness::{WAIT_LIMIT, alone, block_on, connections, descriptors, until_async};
+use crate::harness::{
+    Monitored, WAIT_LIMIT, alone, block_on, connections, descriptors, until_async,
+};
 
 const OK: &str = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
 
@@ -98,7 +101,11 @@ fn a_flood_of_interim_responses_does_not_delay_later_requests() {
             let _flooded = spawn_run(flood);
             until_async("the flood", || sent.load(Ordering::Relaxed) > 1 << 19).await;
 
-            assert_healthy(&run_once(http(raw::serve_text(OK))).await);
+            // A request that starts just before the thread blocks has to wait for it.
+            let check = http(raw::serve_text(OK)).timeout(Duration::from_secs(2));
+            let check = Monitored::start(check);
+            check.run_until("a response", CheckState::is_healthy).await;
+
             let sent = sent.load(Ordering::Relaxed);
             assert!(sent < 40 << 20, "hyper yields after about 50 MB: {sent}");
         });
