@@ -246,7 +246,7 @@ impl Check for SqliteCheck {
 #[async_trait]
 impl Resource for SqliteCheck {
     async fn close(&self) {
-        self.in_flight.wait().await;
+        self.in_flight.lock().await.wait().await;
         let connections = self.file.connections.lock().await.take();
         if let Some(mut connections) = connections {
             connections.retain(None).await;
