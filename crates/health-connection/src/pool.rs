@@ -173,11 +173,13 @@ pub(crate) async fn diagnose<T>(
     };
 
     let needs_login = match error.kind() {
+        // A login that began now would be cut short at once.
+        _ if clock::now() >= deadline && !has_started_login => false,
         ErrorKind::TimedOut(Stage::Pool) => retries.is_some() || pool.has_connections(),
         // If the pool's login has timed out by itself, ours would time out too. But the deadline
         // may have cut short a login that had only just begun.
         ErrorKind::TimedOut(Stage::Connect) => clock::now() >= deadline && pool.has_connections(),
-        ErrorKind::TimedOut(Stage::Query) => clock::now() >= deadline && has_started_login,
+        ErrorKind::TimedOut(Stage::Query) => clock::now() >= deadline,
         _ => false,
     };
     let login = if needs_login {
@@ -207,28 +209,19 @@ async fn until_late(pool: &dyn Pool, deadline: Instant) {
 /// Judges the `error` of the queries by the result of the `login`, if there was one.
 fn classify(
     error: ServerError,
-    login: Option<Result<Duration, ServerError>>,
+    login: Option<Result<(), ServerError>>,
     has_connections: bool,
     is_queued: bool,
 ) -> (ServerError, Finding) {
+    let has_sent_query = *error.kind() == ErrorKind::TimedOut(Stage::Query);
+    let is_at_limit = |login: &ServerError| login.kind().at_login() == AtLogin::Limit;
     let (error, rejected) = match login {
         Some(Err(login)) if login.is_queued() => return (login, Finding::Queued),
-        Some(login) if *error.kind() == ErrorKind::TimedOut(Stage::Query) => {
-            let waits = match login {
-                // sqlx tests a connection before it lends it, so a run may pass the queue twice.
-                Ok(waited) => error.silence.is_some_and(|silence| silence < waited),
-                Err(login) => is_queued && login.kind().at_login() == AtLogin::Limit,
-            };
-            return (
-                error,
-                if waits {
-                    Finding::Queued
-                } else {
-                    Finding::Outage
-                },
-            );
+        Some(Err(login)) if has_sent_query && is_queued && is_at_limit(&login) => {
+            return (error, Finding::Queued);
         }
-        Some(Ok(_)) => (ServerError::new(POOL_TIMEOUT), Finding::RejectedOutside),
+        _ if has_sent_query => return (error, Finding::Outage),
+        Some(Ok(())) => (ServerError::new(POOL_TIMEOUT), Finding::RejectedOutside),
         Some(Err(login)) => (login.of_login(), Finding::RejectedOutside),
         None => (error, Finding::RejectedInPool),
     };
@@ -269,7 +262,7 @@ mod tests {
             let server = self.0;
             let login = async move {
                 match server {
-                    "responds" | "queues" | "has a queue of 3 s" => Ok(()),
+                    "responds" | "queues" => Ok(()),
                     "is slow" => {
                         sleep(Duration::from_secs(4)).await;
                         Ok(())
@@ -282,10 +275,8 @@ mod tests {
                 }
             };
             let query = move |()| async move {
-                match server {
-                    "queues" => pending().await,
-                    "has a queue of 3 s" => sleep(Duration::from_secs(3)).await,
-                    _ => {}
+                if server == "queues" {
+                    pending::<()>().await;
                 }
                 Ok(())
             };
@@ -361,8 +352,6 @@ mod tests {
             (0, Stage::Pool, "queues", true),
             (0, Stage::Connect, "queues", true),
             (0, Stage::Query, "queues", true),
-            (4, Stage::Query, "has a queue of 3 s", true),
-            (2, Stage::Query, "has a queue of 3 s", false),
             (4, Stage::Query, "responds", false),
             (0, Stage::Query, "hangs", false),
             (0, Stage::Pool, "hangs", false),

@@ -34,9 +34,10 @@ impl SeparateLogin {
         }))
     }
 
-    /// Returns how long the query has waited for its response. Runs until `deadline`, for at most
-    /// 10 s, even if the caller is dropped: servers log an abandoned handshake, and MySQL blocks a
-    /// host after too many of them.
+    /// Succeeds if the query gets a response, or if the login is only slow: the server has still
+    /// responded in the second half of the time. Runs until `deadline`, for at most 10 s, even if
+    /// the caller is dropped: servers log an abandoned handshake, and MySQL blocks a host after too
+    /// many of them.
     ///
     /// `PgBouncer` queues the first query after its server has died, and reports the outage only to
     /// later ones. So if the query waits for half of its time, the `second` login is tried too.
@@ -44,17 +45,24 @@ impl SeparateLogin {
         self,
         deadline: Instant,
         second: Option<Self>,
-    ) -> Result<Duration, ServerError> {
-        let deadline = deadline.min(clock::now() + LOGIN_TIMEOUT);
+    ) -> Result<(), ServerError> {
+        let start = clock::now();
+        let deadline = deadline.min(start + LOGIN_TIMEOUT);
         let login = async move {
             let query = within(deadline, Stage::Connect, self.0).await??;
-            let sent = clock::now();
-            let outage = pin!(find_outage(second, clock::before(sent, deadline, 2)));
+            let outage = pin!(find_outage(
+                second,
+                clock::before(clock::now(), deadline, 2)
+            ));
             let response = within(deadline, Stage::FirstQuery, select(query, outage)).await?;
-            response.factor_first().0?;
-            Ok(clock::now().saturating_duration_since(sent))
+            response.factor_first().0
         };
-        InFlight::detached(login).await?
+
+        let half = deadline.saturating_duration_since(start) / 2;
+        match InFlight::detached(login).await? {
+            Err(error) if error.silence.is_some_and(|silence| silence < half) => Ok(()),
+            result => result,
+        }
     }
 }
 
@@ -112,6 +120,28 @@ mod tests {
 
             let result = first.run(clock::now() + LOGIN_TIMEOUT, Some(second)).await;
             assert_eq!(*result.unwrap_err().kind(), expected);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_login_that_runs_out_of_time_passes_only_while_the_server_responds() {
+        // The login has 10 s, and gets a response in each of the first seconds.
+        for (responses, completes, expected) in [
+            (4, false, Err(ErrorKind::TimedOut(Stage::Connect))),
+            (4, true, Err(ErrorKind::TimedOut(Stage::FirstQuery))),
+            (6, false, Ok(())),
+            (6, true, Ok(())),
+        ] {
+            let connect = async move {
+                for _ in 0..responses {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+                if completes { Ok(()) } else { pending().await }
+            };
+
+            let login = SeparateLogin::new(connect, |()| pending());
+            let result = login.run(clock::now() + LOGIN_TIMEOUT, None).await;
+            assert_eq!(result.map_err(|error| error.kind().clone()), expected);
         }
     }
 }

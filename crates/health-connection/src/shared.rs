@@ -3,7 +3,6 @@
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use health_core::integration::REPORT_TIME_DIVISOR;
 use scopeguard::{ScopeGuard, guard};
 
 use crate::clock;
@@ -16,8 +15,9 @@ const LATE_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Runs `query` on a connection for which the caller has waited since `start`. The argument of
 /// `query` is the time at which it closes a connection that has not responded.
 ///
-/// If the connection has arrived in the last twentieth of the time, `deadline` could cut the query
-/// short, and close a connection that works. So that query continues in a task.
+/// If the wait has taken more than half of the time, `deadline` could cut the query short, and close
+/// a connection that works. On a slow link, each run would then log in and run out of time. So that
+/// query continues in a task.
 ///
 /// # Errors
 ///
@@ -32,7 +32,7 @@ where
     F: Future<Output = Result<T, ServerError>> + Send + 'static,
 {
     let now = clock::now();
-    if now <= clock::before(start, deadline, REPORT_TIME_DIVISOR) {
+    if now <= clock::before(start, deadline, 2) {
         return query(deadline).await;
     }
 
@@ -114,10 +114,11 @@ mod tests {
         use crate::ErrorKind::TimedOut;
         // The deadline is at 50 s.
         for (wait, latency, expected, first_event) in [
-            (47, 1, Ok(()), "dropped"),
-            (47, 4, Err(TimedOut(Stage::Query)), "closed"),
+            (24, 1, Ok(()), "dropped"),
+            (24, 27, Err(TimedOut(Stage::Query)), "closed"),
+            (26, 27, Err(TimedOut(Stage::Pool)), "closed"),
+            (47, 4, Err(TimedOut(Stage::Pool)), "dropped"),
             (48, 1, Ok(()), "dropped"),
-            (48, 4, Err(TimedOut(Stage::Pool)), "dropped"),
             (48, 6, Err(TimedOut(Stage::Pool)), "closed"),
         ] {
             let (events, received) = channel();
