@@ -7,10 +7,10 @@ use health_core::Status;
 use redis::{InfoDict, cmd};
 
 use crate::connection::ConnectionSource;
-use crate::refusals::{Refusal, Room, Sample, error_count};
+use crate::refusals::{Refusal, Sample};
 
 /// The number of hash slots of every cluster.
-const SLOTS: u64 = 16_384;
+pub(crate) const SLOTS: u16 = 16_384;
 /// A value of 1 MB can take this much memory while it arrives.
 const ROOM_FOR_A_VALUE: u64 = 4 << 20;
 
@@ -28,13 +28,14 @@ impl Availability {
         source: &ConnectionSource,
         info: Option<InfoDict>,
     ) -> Result<Self, ServerError> {
-        let mut cluster = None;
         // The common `-@dangerous` ACL rule denies `INFO`, but allows `CLUSTER INFO`.
-        if info.as_ref().is_none_or(is_cluster) {
-            cluster = unless_refused(source.query(cmd("CLUSTER").arg("INFO")).await)?;
-        }
+        let cluster = if info.as_ref().is_none_or(is_cluster) {
+            cluster_info(source).await?
+        } else {
+            InfoDict::new("")
+        };
         let info = info.unwrap_or_else(|| InfoDict::new(""));
-        let cluster = cluster.unwrap_or_else(|| InfoDict::new(""));
+
         let mut settings: Option<HashMap<String, u64>> = None;
         if info.contains_key(&"min_slaves_good_slaves") {
             let get = ["GET", "min-replicas-to-write"];
@@ -52,11 +53,7 @@ impl Availability {
             run_id: self.info.get("run_id"),
             out_of_memory_errors: error_count(&self.info, "OOM"),
             read_only_errors: error_count(&self.info, "READONLY"),
-            changes: self.info.get("rdb_changes_since_last_save").unwrap_or(0),
-            is_replica: has(&self.info, "role", "slave"),
-            max_memory: self.memory().map(|(_, limit)| limit),
-            room: self.room(),
-            can_evict: self.can_evict(),
+            is_full: self.is_full(),
         }
     }
 
@@ -67,38 +64,41 @@ impl Availability {
         expected: Option<DatabaseRole>,
         recent: Option<Refusal>,
     ) -> Option<Assessment> {
-        let (status, text) = if has(&self.cluster, "cluster_state", "fail") {
-            (Status::Unhealthy, "cluster is down (CLUSTERDOWN)")
-        } else if let Some(reason) = self.write_refusal(recent) {
+        let cluster = cluster_problem(&self.cluster);
+        if let Some((Status::Unhealthy, _)) = cluster {
+            return cluster;
+        }
+        if let Some(reason) = self.write_refusal(recent) {
             let status = if expected == Some(DatabaseRole::Primary) {
                 Status::Unhealthy
             } else {
                 Status::Degraded
             };
             return Some((status, format!("redis does not accept writes: {reason}")));
-        } else if expected.is_none() && recent == Some(Refusal::ReadOnly) {
-            (
-                Status::Degraded,
-                "is a replica, and refuses the writes that clients send to it (READONLY)",
-            )
-        } else if self.has_unserved_slots() {
-            (Status::Degraded, "cluster serves only some keys")
-        } else if has(&self.info, "master_link_status", "down") {
-            (
-                Status::Degraded,
-                "replica has no link to its primary, so its data is stale",
-            )
-        } else {
-            return None;
-        };
-        Some((status, format!("redis {text}")))
+        }
+
+        let warning = self.warning(expected, recent);
+        cluster.or(warning.map(|text| (Status::Degraded, format!("redis {text}"))))
     }
 
-    /// Whether some hash slots of the cluster have failed, or are not assigned.
-    fn has_unserved_slots(&self) -> bool {
-        let failed = self.cluster.get::<u64>("cluster_slots_fail");
-        let assigned = self.cluster.get::<u64>("cluster_slots_assigned");
-        failed.is_some_and(|failed| failed > 0) || assigned.is_some_and(|assigned| assigned < SLOTS)
+    /// A problem that may not concern the service, and so only degrades the check.
+    fn warning(
+        &self,
+        expected: Option<DatabaseRole>,
+        recent: Option<Refusal>,
+    ) -> Option<&'static str> {
+        match recent {
+            Some(Refusal::Full | Refusal::OutOfMemory) => {
+                Some("has refused a client's write for lack of memory (OOM)")
+            }
+            Some(Refusal::ReadOnly) if expected.is_none() => {
+                Some("has refused a client's write as a replica (READONLY)")
+            }
+            _ if has(&self.info, "master_link_status", "down") => {
+                Some("replica has no link to its primary, so its data is stale")
+            }
+            _ => None,
+        }
     }
 
     /// Why a primary refuses writes.
@@ -109,7 +109,7 @@ impl Availability {
             None
         } else if replicas.is_some_and(|replicas| replicas < self.min_replicas.unwrap_or(1)) {
             Some("it has fewer working replicas than min-replicas-to-write")
-        } else if recent == Some(Refusal::OutOfMemory) {
+        } else if recent == Some(Refusal::Full) {
             Some("it has reached maxmemory and cannot evict (OOM)")
         } else if self.is_over_maxmemory() && !self.can_evict() {
             Some("it is over maxmemory and cannot evict")
@@ -132,24 +132,13 @@ impl Availability {
         self.memory().is_some_and(|(used, limit)| used > limit)
     }
 
-    /// A value can take twice its size while it arrives. So a server that is full of values of any
-    /// one size, and holds at least two of them, uses more than half of its memory.
-    fn room(&self) -> Room {
-        let Some((used, limit)) = self.memory() else {
-            return Room::Ample;
+    /// A server that refuses every large value stays somewhat below its limit. One that may evict
+    /// any key is close to its limit by design, and refuses only oversized values.
+    fn is_full(&self) -> bool {
+        let is_close = |(used, limit): (u64, u64)| {
+            limit.saturating_sub(used) <= ROOM_FOR_A_VALUE.min(limit / 10)
         };
-        // The buffer of a client keeps the size of an oversized value for a while.
-        let buffers = self.info.get("mem_clients_normal").unwrap_or(0);
-
-        if self.policy().starts_with("allkeys") {
-            Room::Ample
-        } else if limit.saturating_sub(used) <= ROOM_FOR_A_VALUE.clamp(limit / 10, limit / 2) {
-            Room::Scarce
-        } else if used.saturating_sub(buffers) > limit / 2 {
-            Room::Limited
-        } else {
-            Room::Ample
-        }
+        !self.policy().starts_with("allkeys") && self.memory().is_some_and(is_close)
     }
 
     fn policy(&self) -> String {
@@ -168,6 +157,34 @@ impl Availability {
             .filter_map(|name| self.info.get::<String>(name))
             .any(|keys| keys.contains(",expires=") && !keys.contains(",expires=0"))
     }
+}
+
+/// Queries `CLUSTER INFO`. The response is empty if the server refuses the command.
+pub(crate) async fn cluster_info(source: &ConnectionSource) -> Result<InfoDict, ServerError> {
+    let response = unless_refused(source.query(cmd("CLUSTER").arg("INFO")).await)?;
+    Ok(response.unwrap_or_else(|| InfoDict::new("")))
+}
+
+/// Judges the response to `CLUSTER INFO`.
+pub(crate) fn cluster_problem(cluster: &InfoDict) -> Option<Assessment> {
+    let failed = cluster.get::<u16>("cluster_slots_fail").unwrap_or(0);
+    let assigned = cluster.get::<u16>("cluster_slots_assigned");
+    let (status, text) = if has(cluster, "cluster_state", "fail") {
+        (Status::Unhealthy, "is down (CLUSTERDOWN)")
+    } else if failed > 0 || assigned.is_some_and(|assigned| assigned < SLOTS) {
+        (Status::Degraded, "serves only some keys")
+    } else {
+        return None;
+    };
+    Some((status, format!("redis cluster {text}")))
+}
+
+/// Reads a field such as `errorstat_OOM:count=7`, which is absent until the first such error.
+fn error_count(info: &InfoDict, code: &str) -> u64 {
+    let field: Option<String> = info.get(&format!("errorstat_{code}"));
+    field
+        .and_then(|text| text.strip_prefix("count=")?.split(',').next()?.parse().ok())
+        .unwrap_or(0)
 }
 
 fn is_cluster(info: &InfoDict) -> bool {
@@ -241,27 +258,42 @@ mod tests {
     }
 
     #[test]
-    fn room_by_memory_and_policy() {
-        use Room::{Ample, Limited, Scarce};
+    fn problems_by_refusal_and_role() {
+        use DatabaseRole::{Primary, Replica};
+        use Status::{Degraded, Unhealthy};
+        for (refusal, role, expected) in [
+            (Refusal::Full, Some(Primary), Some(Unhealthy)),
+            (Refusal::Full, None, Some(Degraded)),
+            (Refusal::OutOfMemory, Some(Primary), Some(Degraded)),
+            (Refusal::OutOfMemory, None, Some(Degraded)),
+            (Refusal::ReadOnly, None, Some(Degraded)),
+            (Refusal::ReadOnly, Some(Primary), None),
+            (Refusal::ReadOnly, Some(Replica), None),
+        ] {
+            let problem = availability("role:master").problem(role, Some(refusal));
+            let status = problem.map(|(status, _)| status);
+            assert_eq!(status, expected, "{refusal:?} {role:?}");
+        }
+    }
+
+    #[test]
+    fn fullness_by_memory_and_policy() {
         for (used_mib, limit_mib, policy, expected) in [
-            (900, 1000, "noeviction", Scarce),
-            (899, 1000, "noeviction", Limited),
-            (500, 1000, "noeviction", Ample),
-            (16, 20, "volatile-lru", Scarce),
-            (15, 20, "noeviction", Limited),
-            (15, 20, "noeviction mem_clients_normal:14000000", Ample),
-            (2, 4, "noeviction", Scarce),
-            (1, 4, "noeviction", Ample),
-            (20, 20, "allkeys-lru", Ample),
-            (20, 0, "noeviction", Ample),
+            (996, 1000, "noeviction", true),
+            (995, 1000, "noeviction", false),
+            (18, 20, "noeviction", true),
+            (17, 20, "noeviction", false),
+            (21, 20, "noeviction", true),
+            (18, 20, "volatile-lru db0:keys=7,expires=1", true),
+            (20, 20, "allkeys-lru", false),
+            (20, 0, "noeviction", false),
         ] {
             let fields = format!(
                 "used_memory:{} maxmemory:{} maxmemory_policy:{policy}",
                 used_mib << 20,
                 limit_mib << 20
             );
-            let sample = availability(&fields).sample();
-            assert_eq!(sample.room, expected, "{fields}");
+            assert_eq!(availability(&fields).is_full(), expected, "{fields}");
         }
     }
 }

@@ -22,7 +22,9 @@ pub(crate) fn server_error(error: RedisError) -> ServerError {
         redis::ErrorKind::AuthenticationFailed => ErrorKind::Credentials,
         redis::ErrorKind::Io if error.is_connection_dropped() => ErrorKind::Ended,
         redis::ErrorKind::Io if is_tls_error(&error) => ErrorKind::Tls,
-        redis::ErrorKind::Io => ErrorKind::Unreachable,
+        redis::ErrorKind::Io | redis::ErrorKind::ClusterConnectionNotFound => {
+            ErrorKind::Unreachable
+        }
         redis::ErrorKind::Parse | redis::ErrorKind::UnexpectedReturnType => {
             ErrorKind::UnexpectedAnswer
         }
@@ -53,6 +55,21 @@ pub(crate) fn multiplexed_error(error: RedisError) -> ServerError {
     }
 }
 
+/// Converts the error of a lookup through sentinels. The client does not say whether a sentinel or
+/// the server has failed, and connections that are open need no sentinel. So the error counts as a
+/// rejected login with an unknown code, which is an outage unless an open connection responds.
+#[cfg(feature = "sentinel")]
+pub(crate) fn sentinel_error(error: RedisError) -> ServerError {
+    use ErrorKind::{Other, Refused, TimedOut, Unreachable};
+
+    match server_error(error) {
+        error if matches!(error.kind(), Refused | Unreachable | TimedOut(_) | Other) => error
+            .with_kind(ErrorKind::Code("SENTINEL".to_owned()))
+            .described_as("cannot be found through its sentinels"),
+        error => error,
+    }
+}
+
 /// `is_auth` says that the server has sent the error in reply to `AUTH`.
 fn error_reply(code: &str, words: &str, is_auth: bool) -> ServerError {
     let words = without_arguments(words);
@@ -74,12 +91,16 @@ fn without_arguments(words: &str) -> &str {
 }
 
 #[cfg(feature = "deadpool")]
-pub(crate) fn pool_error(error: deadpool_redis::PoolError, has_connections: bool) -> ServerError {
+pub(crate) fn pool_error(
+    error: deadpool_redis::PoolError,
+    convert: fn(RedisError) -> ServerError,
+    has_connections: bool,
+) -> ServerError {
     use deadpool_redis::{PoolError, TimeoutType};
 
     let kind = match error {
-        PoolError::Backend(error) if has_connections => return pool_login_error(error),
-        PoolError::Backend(error) => return server_error(error),
+        PoolError::Backend(error) if has_connections => return pool_login_error(convert(error)),
+        PoolError::Backend(error) => return convert(error),
         PoolError::Closed => ErrorKind::PoolClosed,
         PoolError::Timeout(TimeoutType::Wait) => ErrorKind::TimedOut(Stage::Pool),
         PoolError::Timeout(_) => ErrorKind::TimedOut(Stage::Connect),
@@ -91,8 +112,8 @@ pub(crate) fn pool_error(error: deadpool_redis::PoolError, has_connections: bool
 /// Converts the error of a new connection while all connections of the pool are in use. It is
 /// unknown whether the pool's connections still work, so the message names both possible causes.
 #[cfg(feature = "deadpool")]
-pub(crate) fn pool_login_error(error: RedisError) -> ServerError {
-    match server_error(error) {
+pub(crate) fn pool_login_error(error: ServerError) -> ServerError {
+    match error {
         error if *error.kind() == ErrorKind::Ended => extra_login_error(error).described_as(
             "closes new connections: it is at maxclients, or it is down behind a proxy",
         ),

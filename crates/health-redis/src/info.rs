@@ -14,6 +14,17 @@ pub(crate) async fn info(
     source.query(redis::cmd("INFO").arg(section)).await
 }
 
+/// Fails if `info` is that of a sentinel, which responds to `PING` even if all data servers are
+/// dead.
+pub(crate) fn require_data_server(info: &InfoDict) -> Result<(), ServerError> {
+    if info.contains_key(&"sentinel_masters") {
+        let observed = "address leads to a sentinel, which holds no data; \
+            pass a `SentinelClient` or deadpool's sentinel pool instead";
+        return Err(ServerError::new(ErrorKind::Specific(observed)));
+    }
+    Ok(())
+}
+
 /// From `INFO replication`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Replication {

@@ -25,10 +25,10 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// Each value expires after 300 s.
 ///
-/// For a cluster, [`connect`](Self::connect) to any node. Each run of `KeyValueCheck` uses a new
-/// key, and so tests a random shard. Once a run has met a dead shard, the check fails until that
-/// shard's slots are served again. [`RedisCheck`](crate::RedisCheck) reports a dead shard as soon
-/// as the cluster does.
+/// For a cluster, pass the service's `ClusterConnection`, or [`connect`](Self::connect) to any
+/// node. Each run of `KeyValueCheck` uses a new key, and so tests a random shard. Once a run has
+/// met a dead shard, the check fails until that shard's slots are served again.
+/// [`RedisCheck`](crate::RedisCheck) is only degraded while the other shards work.
 ///
 /// If the server rejects a login that a run needs, as for another shard, the check is degraded
 /// while an open connection responds, and unhealthy after 30 minutes.

@@ -16,6 +16,9 @@
 //! # }
 //! ```
 //!
+//! With the `sentinel` feature, pass a `SentinelClient` or deadpool's sentinel pool in the same
+//! way, and with the `cluster` feature a `ClusterConnection`. The check then follows a failover.
+//!
 //! To test a full round trip, use [`RedisKeyValue`] or [`RedisPubSub`] with the `KeyValueCheck` or
 //! `PubSubCheck` from `health-checks`. The `lag` feature adds the `lag` module, which has the
 //! sources for `health-lag`.

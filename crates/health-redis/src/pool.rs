@@ -1,57 +1,109 @@
-//! The service's `deadpool-redis` pool.
+//! The service's `deadpool-redis` pool, for one server or for the server that sentinels name.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use deadpool::managed::Manager as _;
-use deadpool_redis::Connection;
-use health_connection::{Pool, SeparateLogin, ServerError, now, with_connection};
+use deadpool::managed::{self, Manager, Object};
+use health_connection::{Pool, SeparateLogin, ServerError, now, timed, with_connection};
+use redis::aio::{ConnectionLike, MultiplexedConnection};
+use redis::{Cmd, RedisError, Value};
 
 use crate::error::{pool_error, pool_login_error, server_error};
 
-#[derive(Clone)]
-pub(crate) struct SharedPool(pub(crate) deadpool_redis::Pool);
-
-impl SharedPool {
-    pub(crate) async fn acquire(&self) -> Result<Connection, ServerError> {
-        let connection = self.0.get().await;
-        connection.map_err(|error| pool_error(error, self.has_connections()).of_login())
-    }
+/// A pool of either kind.
+#[async_trait]
+pub(crate) trait CommandPool: Pool {
+    /// Sends a command, and returns its response and its latency in milliseconds.
+    async fn send(&self, command: &Cmd) -> Result<(Value, f64), ServerError>;
 
     /// Whether the pool has connections, and all are in use.
-    pub(crate) fn is_exhausted(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.has_connections() && !self.has_idle_connection()
     }
 }
 
+pub(crate) fn direct(pool: deadpool_redis::Pool) -> Arc<dyn CommandPool> {
+    Arc::new(SharedPool {
+        pool,
+        close: |connection| drop(deadpool_redis::Connection::take(connection)),
+        convert_login_error: server_error,
+    })
+}
+
+#[cfg(feature = "sentinel")]
+pub(crate) fn through_sentinels(pool: deadpool_redis::sentinel::Pool) -> Arc<dyn CommandPool> {
+    Arc::new(SharedPool {
+        pool,
+        close: |connection| drop(deadpool_redis::sentinel::Connection::take(connection)),
+        convert_login_error: crate::error::sentinel_error,
+    })
+}
+
+struct SharedPool<M: Manager, C: From<Object<M>>> {
+    pool: managed::Pool<M, C>,
+    /// Removes a connection from the pool.
+    close: fn(C),
+    convert_login_error: fn(RedisError) -> ServerError,
+}
+
+impl<M: Manager<Error = RedisError>, C: From<Object<M>>> SharedPool<M, C> {
+    async fn acquire(&self) -> Result<C, ServerError> {
+        self.pool.get().await.map_err(|error| {
+            let has_connections = self.pool.status().size > 0;
+            pool_error(error, self.convert_login_error, has_connections).of_login()
+        })
+    }
+}
+
 #[async_trait]
-impl Pool for SharedPool {
+impl<M, C> CommandPool for SharedPool<M, C>
+where
+    M: Manager<Type = MultiplexedConnection, Error = RedisError> + 'static,
+    C: From<Object<M>> + ConnectionLike + Send + 'static,
+{
+    async fn send(&self, command: &Cmd) -> Result<(Value, f64), ServerError> {
+        // Dropped before the response, the connection goes back to the pool, which sends a `PING`
+        // before it is used again. The client discards the late response.
+        let mut connection = self.acquire().await?;
+        let response = timed(connection.req_packed_command(command)).await;
+        response.map_err(server_error)
+    }
+}
+
+#[async_trait]
+impl<M, C> Pool for SharedPool<M, C>
+where
+    M: Manager<Type = MultiplexedConnection, Error = RedisError> + 'static,
+    C: From<Object<M>> + ConnectionLike + Send + 'static,
+{
     fn has_connections(&self) -> bool {
-        self.0.status().size > 0
+        self.pool.status().size > 0
     }
 
     fn has_idle_connection(&self) -> bool {
-        self.0.status().available > 0
+        self.pool.status().available > 0
     }
 
     async fn ping(&self, timeout: Duration) -> Result<(), ServerError> {
         let connection = self.acquire().await?;
-        let close = |connection| drop(Connection::take(connection));
-        let ping = async |connection: &mut Connection| {
+        let ping = async |connection: &mut C| {
             let response = redis::cmd("PING").exec_async(connection).await;
             response.map_err(server_error)
         };
-        with_connection(connection, close, now() + timeout, ping, Result::is_ok).await
+        with_connection(connection, self.close, now() + timeout, ping, Result::is_ok).await
     }
 
     /// Redis has no pooler that queues commands, so the `PING` counts as a part of the login.
     fn login(&self) -> Option<SeparateLogin> {
-        let pool = self.0.clone();
-        let connect = async move {
-            let mut connection = pool.manager().create().await.map_err(pool_login_error)?;
+        let pool = self.pool.clone();
+        let convert_error = self.convert_login_error;
+        let login = async move {
+            let mut connection = pool.manager().create().await.map_err(convert_error)?;
             let response = redis::cmd("PING").exec_async(&mut connection).await;
-            response.map_err(pool_login_error)
+            response.map_err(server_error)
         };
-        Some(SeparateLogin::new(connect, async |()| Ok(())))
+        let login = async { login.await.map_err(pool_login_error) };
+        Some(SeparateLogin::new(login, async |()| Ok(())))
     }
 }

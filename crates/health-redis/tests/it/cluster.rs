@@ -1,58 +1,26 @@
 //! The checks on a cluster of three shards.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use health_checks::distributed::{KeyValue, KeyValueCheck, PubSubCheck};
-use health_core::CheckStatus::{Degraded, Healthy, Unhealthy};
-use health_core::{CheckExt, CheckState, Registration};
-use health_redis::{ConnectionSource, RedisKeyValue, RedisPubSub, Tls};
+use health_core::CheckStatus::{Degraded, Unhealthy};
+use health_core::{Check, CheckContext, CheckExt, CheckState, Health, Registration, Status};
+use health_redis::{ConnectionSource, DatabaseRole, RedisCheck, RedisKeyValue, RedisPubSub, Tls};
 use health_testkit::authority::Authority;
-use health_testkit::harness::Monitored;
+use health_testkit::harness::{Monitored, WAIT_LIMIT};
 use health_testkit::server::{Server, free_port};
+use redis::cluster_async::ClusterConnection;
 
 use crate::availability::{becomes, run};
-use crate::{command, connect, connection, execute, tls, url};
+use crate::topology::{Cluster, wait_for};
+use crate::{connect, connection, execute, tls, url};
 
 /// The slot of this key is 15495, in the last shard.
 const KEY: &str = "a";
+/// The slot of this key is 3300.
+const KEY_OF_FIRST_SHARD: &str = "b";
 /// With the default latency limit, a test would assert the speed of the machine.
 const NO_LIMIT: Duration = Duration::MAX;
-
-/// Starts a cluster whose nodes also have `arguments`, and waits until it serves all slots.
-async fn start(arguments: impl Fn() -> Vec<String>) -> Vec<Server> {
-    let mut nodes: Vec<Server> = Vec::new();
-    let buses = [free_port(), free_port(), free_port()];
-    for (slots, bus) in ["0 5460", "5461 10922", "10923 16383"]
-        .into_iter()
-        .zip(buses)
-    {
-        let arguments = arguments();
-        let node = Server::start(move |directory, port| {
-            let mut command = command(directory, port, &["--cluster-enabled", "yes"]);
-            command.args(["--cluster-node-timeout", "1000"]);
-            command.args(["--cluster-port", &bus.to_string()]);
-            command.args(&arguments);
-            command
-        });
-
-        run(
-            &node,
-            &format!("CLUSTER SET-CONFIG-EPOCH {}", nodes.len() + 1),
-        )
-        .await;
-        run(&node, &format!("CLUSTER ADDSLOTSRANGE {slots}")).await;
-        for (other, bus) in nodes.iter().zip(buses) {
-            let meet = format!("CLUSTER MEET 127.0.0.1 {} {bus}", other.port);
-            run(&node, &meet).await;
-        }
-        nodes.push(node);
-    }
-
-    for node in &nodes {
-        becomes(connect(node), Healthy, "responds").await;
-    }
-    nodes
-}
 
 fn store(node: &Server) -> RedisKeyValue {
     RedisKeyValue::connect(&url(node)).unwrap()
@@ -70,7 +38,7 @@ async fn always_passes(check: impl Into<Registration>) {
 
 #[tokio::test]
 async fn the_checks_pass_on_a_sound_cluster_and_fail_with_a_dead_shard() {
-    let mut nodes = start(Vec::new).await;
+    let mut nodes = Cluster::start(Vec::new).await.nodes;
     always_passes(KeyValueCheck::new(store(&nodes[0])).limits(NO_LIMIT, NO_LIMIT)).await;
     let broker = RedisPubSub::connect(&url(&nodes[0])).unwrap();
     always_passes(PubSubCheck::new(broker).limits(NO_LIMIT, NO_LIMIT)).await;
@@ -109,7 +77,7 @@ async fn the_checks_pass_on_a_sound_cluster_and_fail_with_a_dead_shard() {
 /// A key in another shard needs a new login.
 #[tokio::test]
 async fn a_changed_password_only_degrades_while_a_connection_is_open() {
-    let nodes = start(Vec::new).await;
+    let nodes = Cluster::start(Vec::new).await.nodes;
     let run_on_all = async |command: &str| {
         for node in &nodes {
             run(node, command).await;
@@ -133,7 +101,7 @@ async fn a_changed_password_only_degrades_while_a_connection_is_open() {
 
 #[tokio::test]
 async fn a_key_is_followed_into_a_migrating_slot() {
-    let nodes = start(Vec::new).await;
+    let nodes = Cluster::start(Vec::new).await.nodes;
     let (from, to) = (&nodes[2], &nodes[1]);
     for (node, state, other) in [(to, "IMPORTING", from), (from, "MIGRATING", to)] {
         let id: String = execute(&mut connection(other).await, "CLUSTER MYID").await;
@@ -150,12 +118,13 @@ async fn a_key_is_followed_into_a_migrating_slot() {
 async fn redirections_keep_tls_also_where_nodes_announce_addresses() {
     let authority = Authority::new();
     let files = health_testkit::tls::Files::new(&authority, "localhost");
-    let nodes = start(|| {
+    let nodes = Cluster::start(|| {
         let mut arguments = tls::arguments(&files, free_port());
         arguments.extend(["--tls-auth-clients", "no", "--tls-cluster", "yes"].map(String::from));
         arguments
     })
-    .await;
+    .await
+    .nodes;
 
     let (_, port): (String, u16) =
         execute(&mut connection(&nodes[0]).await, "CONFIG GET tls-port").await;
@@ -163,4 +132,99 @@ async fn redirections_keep_tls_also_where_nodes_announce_addresses() {
     let source = ConnectionSource::connect_with(&format!("rediss://localhost:{port}"), tls);
     let store = RedisKeyValue::new(source.unwrap());
     always_passes(KeyValueCheck::new(store).limits(NO_LIMIT, NO_LIMIT)).await;
+}
+
+/// The service's connection, with the client's defaults.
+async fn service_connection(cluster: &Cluster) -> ClusterConnection {
+    let client = cluster.client().build().unwrap();
+    client.get_async_connection().await.unwrap()
+}
+
+/// Runs `check` until it has this status and message. The runs are short, because those that wait
+/// for a dead shard use up their time.
+async fn reports(check: &RedisCheck, status: Status, words: &str) {
+    let begin = Instant::now();
+    loop {
+        let cx = CheckContext::for_test(Duration::from_millis(500));
+        let outcome = check.check(&cx).await;
+        if outcome.status() == status && outcome.message().contains(words) {
+            return;
+        }
+        assert!(begin.elapsed() < WAIT_LIMIT, "no {words} in {outcome:?}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test]
+async fn one_dead_shard_degrades_the_services_connection_and_a_dead_cluster_is_unhealthy() {
+    let mut cluster = Cluster::start(Vec::new).await;
+    let service = service_connection(&cluster).await;
+    let check = RedisCheck::new(service.clone());
+    reports(&check, Status::Healthy, "redis responds").await;
+    let store = RedisKeyValue::new(service.clone());
+    always_passes(KeyValueCheck::new(store).limits(NO_LIMIT, NO_LIMIT)).await;
+    let replica = RedisCheck::new(service.clone()).expect_role(DatabaseRole::Replica);
+    assert!(Health::new().register(replica).is_err());
+
+    // The cluster has not noticed yet that a shard hangs or is gone.
+    cluster.configure("cluster-node-timeout 600000").await;
+    let shard = format!("the shard of 127.0.0.1:{}", cluster.nodes[2].port);
+    cluster.nodes[2].suspend();
+    reports(&check, Status::Degraded, &shard).await;
+    cluster.nodes[2].resume();
+    reports(&check, Status::Healthy, "redis responds").await;
+    cluster.nodes[2].kill();
+    reports(&check, Status::Degraded, &shard).await;
+
+    for node in &cluster.nodes[..2] {
+        run(node, "CONFIG SET cluster-node-timeout 1000").await;
+    }
+    reports(&check, Status::Unhealthy, "CLUSTERDOWN").await;
+
+    for node in &cluster.nodes[..2] {
+        run(node, "CONFIG SET cluster-require-full-coverage no").await;
+    }
+    reports(&check, Status::Degraded, "only some keys").await;
+    let store = RedisKeyValue::new(service);
+    store.put(KEY_OF_FIRST_SHARD, b"value").await.unwrap();
+
+    cluster.nodes[0].kill();
+    cluster.nodes[1].kill();
+    reports(&check, Status::Unhealthy, "redis").await;
+}
+
+#[tokio::test]
+async fn the_services_connection_is_healthy_after_a_failover() {
+    let mut cluster = Cluster::start(Vec::new).await;
+    cluster.add_replica(2).await;
+    let service = service_connection(&cluster).await;
+    let check = RedisCheck::new(service.clone()).expect_role(DatabaseRole::Primary);
+    reports(&check, Status::Healthy, "redis responds").await;
+
+    cluster.nodes[2].kill();
+    wait_for(&cluster.nodes[3], "INFO replication", "role:master").await;
+    // The former primary stays dead, and the service is idle.
+    reports(&check, Status::Healthy, "redis responds").await;
+    let store = RedisKeyValue::new(service);
+    store.put(KEY, b"value").await.unwrap();
+
+    // The check now reads the state of the new primary.
+    run(&cluster.nodes[3], "CONFIG SET maxmemory 1").await;
+    let shard = format!("evict (the shard of 127.0.0.1:{})", cluster.nodes[3].port);
+    reports(&check, Status::Degraded, &shard).await;
+    for node in &cluster.nodes[..2] {
+        run(node, "CONFIG SET maxmemory 1").await;
+    }
+    reports(&check, Status::Unhealthy, "maxmemory").await;
+}
+
+#[tokio::test]
+async fn the_status_commands_of_a_cluster_are_optional() {
+    let cluster = Cluster::start(Vec::new).await;
+    for node in &cluster.nodes {
+        run(node, "ACL SETUSER app on >right +ping +cluster|slots").await;
+    }
+    let client = cluster.client().username("app").password("right").build();
+    let service = client.unwrap().get_async_connection().await.unwrap();
+    reports(&RedisCheck::new(service), Status::Healthy, "responds").await;
 }

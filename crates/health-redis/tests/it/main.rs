@@ -21,7 +21,9 @@ mod failover;
 mod input;
 mod lag;
 mod refusals;
+mod sentinel;
 mod tls;
+mod topology;
 mod traffic;
 mod warnings;
 

@@ -54,78 +54,82 @@ async fn leave_room(server: &Server, bytes: usize) {
     run(server, &format!("CONFIG SET maxmemory {limit}")).await;
 }
 
-#[tokio::test]
-async fn a_server_that_is_full_of_large_values_is_not_healthy() {
-    let server = start(&[]);
+/// A check without a role and one that expects a primary, after their first run.
+async fn checks(server: &Server) -> [RedisCheck; 2] {
     let checks = [
-        connect(&server),
-        connect(&server).expect_role(DatabaseRole::Primary),
+        connect(server),
+        connect(server).expect_role(DatabaseRole::Primary),
     ];
     assert_eq!(statuses(&checks).await, [Healthy, Healthy]);
+    checks
+}
 
-    // The server has room for any ordinary value.
-    run(&server, "SETRANGE lasting 5000000 x").await;
-    leave_room(&server, 8 * MEGABYTE).await;
-    for _ in 0..2 {
+#[tokio::test]
+async fn an_oversized_value_only_degrades_a_server_that_has_room() {
+    let server = start(&[]);
+    // The server is 92 % full.
+    run(&server, "SETRANGE lasting 80000000 x").await;
+    leave_room(&server, 7 * MEGABYTE).await;
+    let checks = checks(&server).await;
+
+    for _ in 0..3 {
         assert_eq!(refusal(&server, 12 * MEGABYTE).await, "OOM");
-        assert_eq!(statuses(&checks).await, [Healthy, Healthy]);
+        write(&server, 1_000).await.unwrap();
+        assert_eq!(statuses(&checks).await, [Degraded, Degraded]);
     }
+    assert!(message(&checks[1]).await.contains("OOM"));
 
-    // The service writes less often than the checks run.
-    leave_room(&server, MEGABYTE * 3 / 4).await;
-    for expected in [[Healthy, Healthy], [Degraded, Unhealthy]] {
-        assert_eq!(refusal(&server, MEGABYTE).await, "OOM");
-        for _ in 0..2 {
-            assert_eq!(statuses(&checks).await, expected);
-            pass(Duration::from_secs(10)).await;
-        }
-    }
-    assert!(message(&checks[0]).await.contains("maxmemory"));
-
-    pass(Duration::from_secs(40)).await;
+    pass(Duration::from_secs(60)).await;
     assert_eq!(statuses(&checks).await, [Healthy, Healthy]);
 }
 
 #[tokio::test]
-async fn a_server_can_be_full_far_below_its_limit() {
-    let server = start(&["--maxmemory", "20mb"]);
-    let checks = [
-        connect(&server),
-        connect(&server).expect_role(DatabaseRole::Primary),
-    ];
-    assert_eq!(statuses(&checks).await, [Healthy, Healthy]);
+async fn a_server_that_is_full_of_large_values_is_not_healthy() {
+    for policy in ["volatile-lru", "noeviction"] {
+        let server = start(&[]);
+        run(&server, &format!("CONFIG SET maxmemory-policy {policy}")).await;
+        run(&server, "SETRANGE lasting 20000000 x").await;
+        leave_room(&server, MEGABYTE * 3 / 4).await;
+        let checks = checks(&server).await;
+        let refuse_a_value = async || {
+            assert_eq!(refusal(&server, MEGABYTE).await, "OOM");
+            // The service also has small keys that expire, and evicting them makes no room.
+            run(&server, "SET session x EX 3600").await;
+        };
 
-    for bytes in [3 * MEGABYTE, 5 * MEGABYTE] {
-        while write(&server, bytes).await.is_ok() {}
-        assert_eq!(statuses(&checks).await, [Healthy, Healthy]);
+        for expected in [[Degraded, Degraded], [Degraded, Unhealthy]] {
+            refuse_a_value().await;
+            assert_eq!(statuses(&checks).await, expected, "{policy}");
+        }
+        assert!(message(&checks[0]).await.contains("maxmemory"));
 
-        assert_eq!(refusal(&server, bytes).await, "OOM");
+        // From now on the service writes less often than the checks run.
         for _ in 0..2 {
-            assert_eq!(statuses(&checks).await, [Degraded, Unhealthy], "{bytes}");
+            pass(Duration::from_secs(40)).await;
+            assert_eq!(statuses(&checks).await, [Degraded, Unhealthy], "{policy}");
+            refuse_a_value().await;
+            assert_eq!(statuses(&checks).await, [Degraded, Unhealthy], "{policy}");
         }
 
         run(&server, "FLUSHALL SYNC").await;
-        assert_eq!(statuses(&checks).await, [Healthy, Healthy]);
-    }
-
-    // The server is just as full, but only one value is refused again and again.
-    run(&server, "SETRANGE lasting 11000000 x").await;
-    for _ in 0..3 {
-        assert_eq!(refusal(&server, 9 * MEGABYTE).await, "OOM");
-        write(&server, 1_000).await.unwrap();
-        assert_eq!(statuses(&checks).await, [Healthy, Healthy]);
+        assert_eq!(statuses(&checks).await, [Degraded, Degraded], "{policy}");
+        pass(Duration::from_secs(60)).await;
+        assert_eq!(statuses(&checks).await, [Healthy, Healthy], "{policy}");
     }
 }
 
 #[tokio::test]
-async fn a_cache_that_evicts_is_healthy_despite_oversized_values() {
-    let server = start(&["--maxmemory", "6mb", "--maxmemory-policy", "allkeys-lru"]);
-    let checks = [connect(&server).expect_role(DatabaseRole::Primary)];
+async fn a_full_cache_that_evicts_any_key_is_only_degraded() {
+    let server = start(&["--maxmemory-policy", "allkeys-lru"]);
+    run(&server, "CONFIG SET maxmemory 12mb").await;
+    let checks = checks(&server).await;
 
     for _ in 0..3 {
-        assert_eq!(refusal(&server, 8 * MEGABYTE).await, "OOM");
-        run(&server, "SETRANGE large 3000000 x").await;
-        assert_eq!(statuses(&checks).await, [Healthy]);
+        run(&server, "CONFIG SET maxmemory 12mb").await;
+        assert_eq!(refusal(&server, 16 * MEGABYTE).await, "OOM");
+        run(&server, "SETRANGE large 8000000 x").await;
+        leave_room(&server, MEGABYTE / 2).await;
+        assert_eq!(statuses(&checks).await, [Degraded, Degraded]);
     }
 }
 
@@ -153,13 +157,8 @@ async fn a_demoted_server_is_degraded_while_clients_write_to_it() {
     assert_eq!(refusal(&first, 1).await, "READONLY");
     for _ in 0..2 {
         assert_eq!(statuses(&checks).await, [Degraded, Healthy, Healthy]);
-        assert!(message(&checks[0]).await.contains("is a replica"));
-        pass(Duration::from_secs(150)).await;
+        assert!(message(&checks[0]).await.contains("READONLY"));
+        pass(Duration::from_secs(30)).await;
     }
     assert_eq!(statuses(&checks).await, [Healthy; 3]);
-
-    assert_eq!(refusal(&first, 1).await, "READONLY");
-    assert_eq!(statuses(&checks).await, [Degraded, Healthy, Healthy]);
-    run(&first, "REPLICAOF NO ONE").await;
-    assert_eq!(statuses(&checks).await, [Healthy, Healthy, Unhealthy]);
 }
