@@ -47,8 +47,8 @@ enum Task {
     Kubernetes(kubernetes::Options),
     /// Test with pinned, newer releases of PostgreSQL, MySQL, Redis and Valkey; needs micromamba
     Servers,
-    /// Run the long tests: leaks, mutated requests, random schedules, fuzzing
-    Soak,
+    /// Run the long tests: the matrix of clients and faults, leaks, random schedules, fuzzing
+    Soak(soak::Options),
     /// Test the engine with random schedules, or repeat one
     Simulate(simulate::Options),
     /// Check packages, minimum versions, each feature, other targets, Rocket and recipes; publishes
@@ -74,7 +74,7 @@ fn run(task: Task) -> Result<()> {
         }
         Task::Kubernetes(options) => kubernetes::run(sh, &options),
         Task::Servers => skipped::list_after(sh, || servers::run(sh)),
-        Task::Soak => skipped::list_after(sh, || soak::run(sh)),
+        Task::Soak(options) => skipped::list_after(sh, || soak::run(sh, &options)),
         Task::Simulate(options) => simulate::run(sh, &options),
         Task::ReleaseCheck(options) => release::run(sh, &options),
     }

@@ -1,17 +1,71 @@
-//! `cargo xtask soak`: runs the tests that take too long for CI: many runs of the leak tests,
-//! traffic through pools in real time, a service under CPU load, the simulators, and the fuzz
+//! `cargo xtask soak`: runs the tests that take too long for CI: the matrix of database clients and
+//! faults, many runs of the leak tests, a service under CPU load, the simulators, and the fuzz
 //! targets.
 
-use anyhow::Result;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use clap::{Args, ValueEnum};
 use xshell::{Shell, cmd};
 
 use crate::{debian, fuzz, simulate};
 
-pub(crate) fn run(sh: &Shell) -> Result<()> {
+/// Each of these servers has a test that is named after it, such as `matrix_of_redis`.
+const MATRIX_SERVERS: [&str; 3] = ["postgres", "mysql", "redis"];
+
+#[derive(Args)]
+pub(crate) struct Options {
+    /// Run only this part
+    part: Option<Part>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Part {
+    /// Readiness agrees with a service's requests. To select cells, set `HEALTH_CELLS` to parts of
+    /// their names, separated by commas
+    Matrix,
+}
+
+pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
     debian::ensure(sh, &[debian::BUILD, debian::PEERS].concat())?;
+    run_matrix(sh)?;
+    match options.part {
+        Some(Part::Matrix) => Ok(()),
+        None => run_others(sh),
+    }
+}
+
+/// Runs the servers' tests at the same time, because they mostly wait.
+fn run_matrix(sh: &Shell) -> Result<()> {
+    let test = || {
+        cmd!(
+            sh,
+            "cargo test --workspace --all-features --test it --quiet"
+        )
+    };
+    test().arg("--no-run").run()?;
+
+    let start = |server| {
+        let name = format!("traffic::matrix_of_{server}");
+        Command::from(test().args(["--", "--ignored", "--exact", &name])).spawn()
+    };
+    let mut failed = Vec::new();
+    for (server, child) in MATRIX_SERVERS.into_iter().zip(MATRIX_SERVERS.map(start)) {
+        if !child?.wait()?.success() {
+            failed.push(server);
+        }
+    }
+    ensure!(
+        failed.is_empty(),
+        "the matrix failed on {}",
+        failed.join(", ")
+    );
+    Ok(())
+}
+
+fn run_others(sh: &Shell) -> Result<()> {
     for line in [
         "HEALTH_SOAK=1 cargo test --workspace --tests --all-features leak",
-        "HEALTH_SOAK=1 cargo test --workspace --tests --all-features agrees_with_requests",
         "cargo build --workspace --examples --all-features",
         "HEALTH_SOAK=1 cargo test --workspace --tests --all-features its_twin",
         "HEALTH_SOAK=1 cargo test -p health-cluster --features config --release --lib simulation",

@@ -103,7 +103,11 @@ pub fn start_standby(primary: &Server) -> Server {
 /// A `PgBouncer` in transaction mode in front of the `service` database of `server`. It asks for no
 /// password, and `app` may use its console, which is the `pgbouncer` database.
 pub fn start_pooler(server: &Server) -> Server {
-    let upstream = server.port;
+    start_pooler_for(server.port)
+}
+
+/// Like [`start_pooler`], in front of whatever listens on the `upstream` port.
+pub fn start_pooler_for(upstream: u16) -> Server {
     Server::start(move |directory, port| {
         let users = directory.join("users");
         std::fs::write(&users, format!("\"app\" \"{PASSWORD}\"\n")).unwrap();

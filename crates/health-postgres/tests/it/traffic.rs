@@ -1,99 +1,226 @@
-//! Readiness agrees with the requests that go through a pool.
+//! Readiness agrees with what the requests of a service experience.
 
 use std::time::Duration;
 
-use health_core::Registration;
 use health_postgres::PostgresCheck;
-use health_testkit::postgres::{address, admin};
+use health_testkit::postgres::{self, address, admin};
 use health_testkit::server::Server;
-use health_testkit::traffic::{self, POOL_SIZE, PoolUnderTest, seconds};
+use health_testkit::traffic::{
+    self, Backend, Cell, Client, ClientKind, DedicatedCheck, Event, Failure, POOL_SIZE, ServerKind,
+    Setup, Subject, WithDedicatedCheck,
+};
+use rustix::process::Signal;
 use sqlx::pool::PoolConnection;
-use sqlx::postgres::{PgPool, PgPoolOptions, Postgres};
+use sqlx::postgres::{PgPool, PgPoolOptions};
+use sqlx::{AssertSqlSafe, Executor};
 
-use crate::{deadpool, run, start_without_password};
+use crate::{connect, deadpool, run};
+
+fn subjects() -> [Subject; 3] {
+    [
+        Subject::of::<Sqlx>(),
+        Subject::of::<Deadpool>(),
+        Subject::of::<WithDedicatedCheck<Sqlx>>(),
+    ]
+}
+
+#[test]
+#[ignore = "takes minutes; `cargo xtask soak` runs it"]
+fn matrix_of_postgres() {
+    traffic::run_matrix(&subjects());
+}
+
+#[test]
+fn the_matrix_covers_each_pair() {
+    traffic::assert_pairs_are_covered(&subjects());
+}
 
 #[test]
 fn readiness_agrees_with_requests_through_sqlx() {
-    traffic::run::<Sqlx>();
+    traffic::run_scaled(Subject::of::<Sqlx>());
 }
 
 #[test]
 fn readiness_agrees_with_requests_through_deadpool() {
-    traffic::run::<Deadpool>();
+    traffic::run_scaled(Subject::of::<Deadpool>());
 }
 
-async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
-    let admin = admin(port).await;
-    run(&admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
-    let terminate = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'";
-    run(&admin, terminate).await;
-    async move { run(&admin, "ALTER ROLE app CONNECTION LIMIT -1").await }
+struct Postgres {
+    server: Server,
+    standby: Option<Server>,
+    /// A superuser's connection to the `service` database.
+    admin: tokio_postgres::Client,
+}
+
+impl Postgres {
+    /// Changes the password by replacing the salt of its verifier. A new verifier would have more
+    /// iterations, and make each login expensive.
+    async fn replace_salt(&self, old: &str, new: &str) {
+        let sql = "SELECT rolpassword FROM pg_authid WHERE rolname = 'app'";
+        let verifier: String = self.admin.query_one(sql, &[]).await.unwrap().get(0);
+        assert!(verifier.contains(old), "{verifier}");
+        let verifier = verifier.replace(old, new);
+        run(
+            &self.admin,
+            &format!("ALTER ROLE app PASSWORD '{verifier}'"),
+        )
+        .await;
+    }
+}
+
+const SALT: &str = "aGVhbHRo";
+const OTHER_SALT: &str = "Y2hhbmdl";
+
+impl Backend for Postgres {
+    const KIND: ServerKind = ServerKind::Postgres;
+
+    type Check = PostgresCheck;
+
+    async fn start(cell: Cell) -> Self {
+        let server = postgres::start().await;
+        let admin = postgres::open(&address("postgres", server.port)).await;
+        let admin = admin.unwrap();
+        let create = "CREATE TABLE orders (item text); GRANT ALL ON orders TO app";
+        run(&admin, create).await;
+
+        let standby = (cell.event == Event::Failover).then(|| postgres::start_standby(&server));
+        Self {
+            server,
+            standby,
+            admin,
+        }
+    }
+
+    fn port(&self) -> u16 {
+        self.server.port
+    }
+
+    fn servers(&mut self) -> &mut [Server] {
+        std::slice::from_mut(&mut self.server)
+    }
+
+    fn start_pooler(port: u16) -> Option<Server> {
+        Some(postgres::start_pooler_for(port))
+    }
+
+    async fn begin(&mut self, event: Event) {
+        match event {
+            Event::TableLock => run(&self.admin, "BEGIN; LOCK TABLE orders").await,
+            Event::ChangedPassword => self.replace_salt(SALT, OTHER_SALT).await,
+            Event::ConnectionLimit => run(&self.admin, "ALTER ROLE app CONNECTION LIMIT 0").await,
+            Event::Lockout => {
+                run(&self.admin, "ALTER ROLE app CONNECTION LIMIT 0").await;
+                let terminate =
+                    "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'";
+                run(&self.admin, terminate).await;
+            }
+            Event::Failover => {
+                let standby = self.standby.take().unwrap();
+                std::mem::replace(&mut self.server, standby).end(Signal::QUIT);
+            }
+            _ => {}
+        }
+    }
+
+    async fn end(&mut self, event: Event) {
+        match event {
+            Event::TableLock => run(&self.admin, "COMMIT").await,
+            Event::ChangedPassword => self.replace_salt(OTHER_SALT, SALT).await,
+            Event::ConnectionLimit | Event::Lockout => {
+                run(&self.admin, "ALTER ROLE app CONNECTION LIMIT -1").await;
+            }
+            Event::Failover => run(&admin(self.port()).await, "SELECT pg_promote()").await,
+            _ => {}
+        }
+    }
+
+    fn stop(self) {
+        postgres::end(self.server);
+    }
+
+    fn set_progress_timeout(check: PostgresCheck, timeout: Duration) -> PostgresCheck {
+        check.progress_timeout(timeout)
+    }
+}
+
+impl DedicatedCheck for Postgres {
+    fn dedicated_check(port: u16) -> PostgresCheck {
+        connect(port)
+    }
+}
+
+/// The work happens on the server, so that it also holds a pooler's connection.
+fn insert(work: Duration) -> String {
+    let seconds = work.as_secs_f64();
+    format!("INSERT INTO orders SELECT 'book' FROM pg_sleep({seconds})")
 }
 
 #[derive(Clone)]
 struct Sqlx(PgPool);
 
-impl PoolUnderTest for Sqlx {
-    type Connection = PoolConnection<Postgres>;
+impl Client for Sqlx {
+    const NAME: &'static str = "sqlx";
+    const KIND: ClientKind = ClientKind::Pool;
 
-    async fn start_server() -> Server {
-        start_without_password().await
-    }
+    type Backend = Postgres;
+    type Connection = PoolConnection<sqlx::Postgres>;
 
-    async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
-        refuse_logins(port).await
-    }
-
-    fn new(port: u16) -> Self {
+    async fn connect(Setup { port, clock, .. }: Setup) -> Self {
         let options = PgPoolOptions::new()
             .max_connections(POOL_SIZE)
-            .acquire_timeout(seconds(30));
+            .acquire_timeout(clock.seconds(30.0));
         Self(options.connect_lazy(&address("app", port)).unwrap())
     }
 
-    fn check(&self, progress_timeout: Duration) -> Registration {
-        let check = PostgresCheck::new(self.0.clone());
-        check.progress_timeout(progress_timeout).into()
+    fn check(&self) -> PostgresCheck {
+        PostgresCheck::new(self.0.clone())
     }
 
-    async fn acquire(&self) -> Option<Self::Connection> {
-        self.0.acquire().await.ok()
+    async fn acquire(&self) -> Result<Self::Connection, Failure> {
+        self.0.acquire().await.map_err(|error| match error {
+            sqlx::Error::PoolTimedOut => Failure::Timeout,
+            _ => Failure::Error,
+        })
     }
 
-    async fn query(connection: &mut Self::Connection) -> bool {
-        let query = sqlx::raw_sql("SELECT 2");
-        query.execute(&mut **connection).await.is_ok()
+    async fn write(
+        &self,
+        connection: &mut Self::Connection,
+        work: Duration,
+    ) -> Result<(), Failure> {
+        let result = connection.execute(AssertSqlSafe(insert(work))).await;
+        result.map(drop).map_err(|_| Failure::Error)
     }
 }
 
 #[derive(Clone)]
 struct Deadpool(deadpool_postgres::Pool);
 
-impl PoolUnderTest for Deadpool {
+impl Client for Deadpool {
+    const NAME: &'static str = "deadpool";
+    const KIND: ClientKind = ClientKind::Pool;
+
+    type Backend = Postgres;
     type Connection = deadpool_postgres::Object;
 
-    async fn start_server() -> Server {
-        start_without_password().await
+    async fn connect(setup: Setup) -> Self {
+        Self(deadpool(&address("app", setup.port), POOL_SIZE as usize))
     }
 
-    async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
-        refuse_logins(port).await
+    fn check(&self) -> PostgresCheck {
+        PostgresCheck::new(self.0.clone())
     }
 
-    fn new(port: u16) -> Self {
-        Self(deadpool(&address("app", port), POOL_SIZE as usize))
+    async fn acquire(&self) -> Result<Self::Connection, Failure> {
+        self.0.get().await.map_err(|_| Failure::Error)
     }
 
-    fn check(&self, progress_timeout: Duration) -> Registration {
-        let check = PostgresCheck::new(self.0.clone());
-        check.progress_timeout(progress_timeout).into()
-    }
-
-    async fn acquire(&self) -> Option<Self::Connection> {
-        self.0.get().await.ok()
-    }
-
-    async fn query(connection: &mut Self::Connection) -> bool {
-        connection.batch_execute("SELECT 2").await.is_ok()
+    async fn write(
+        &self,
+        connection: &mut Self::Connection,
+        work: Duration,
+    ) -> Result<(), Failure> {
+        let result = connection.batch_execute(&insert(work)).await;
+        result.map_err(|_| Failure::Error)
     }
 }

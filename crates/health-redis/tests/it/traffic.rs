@@ -1,53 +1,284 @@
-//! Readiness agrees with the requests that go through a pool.
+//! Readiness agrees with what the requests of a service experience.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use deadpool_redis::{Config, Connection, Pool, PoolConfig, Runtime};
-use health_core::Registration;
-use health_redis::RedisCheck;
-use health_testkit::server::Server;
-use health_testkit::traffic::{self, POOL_SIZE, PoolUnderTest};
+use deadpool_redis::{Pool, PoolError, Runtime};
+use health_redis::{DatabaseRole, RedisCheck};
+use health_testkit::server::{PASSWORD, Server};
+use health_testkit::traffic::{
+    self, Backend, Cell, Client, ClientKind, DedicatedCheck, Event, Failure, POOL_SIZE, Path,
+    ServerKind, Setup, Subject, WithDedicatedCheck,
+};
+use redis::aio::{
+    ConnectionLike, ConnectionManager, ConnectionManagerConfig, MultiplexedConnection,
+};
+use redis::{AsyncConnectionConfig, InfoDict, RedisError};
+use tokio::time::sleep;
 
-use crate::{execute, start};
+use crate::{command, connection, execute};
+
+/// The client's default timeouts are shorter than a round trip of the slow path.
+const SLOW_TIMEOUT: Option<Duration> = Some(Duration::from_secs(5));
+const MIB: usize = 1 << 20;
+
+fn subjects() -> [Subject; 3] {
+    [
+        Subject::of::<Manager>(),
+        Subject::of::<Deadpool>(),
+        Subject::of::<WithDedicatedCheck<Deadpool>>(),
+    ]
+}
+
+#[test]
+#[ignore = "takes minutes; `cargo xtask soak` runs it"]
+fn matrix_of_redis() {
+    traffic::run_matrix(&subjects());
+}
+
+#[test]
+fn the_matrix_covers_each_pair() {
+    traffic::assert_pairs_are_covered(&subjects());
+}
 
 #[test]
 fn readiness_agrees_with_requests_through_deadpool() {
-    traffic::run::<Deadpool>();
+    traffic::run_scaled(Subject::of::<Deadpool>());
+}
+
+struct Redis {
+    server: Server,
+    replica: Option<Server>,
+    /// A connection of the default user. The service is `app`.
+    admin: MultiplexedConnection,
+}
+
+fn start_server() -> Server {
+    Server::start(|directory, port| {
+        let password = format!(">{PASSWORD}");
+        let user = ["--user", "app", "on", &password, "~*", "+@all"];
+        command(directory, port, &user)
+    })
+}
+
+fn url(port: u16) -> String {
+    format!("redis://app:{PASSWORD}@127.0.0.1:{port}")
+}
+
+impl Redis {
+    async fn run(&mut self, words: &str) {
+        execute(&mut self.admin, words).await
+    }
+
+    /// Sets `maxmemory` so that this much of it is free.
+    async fn leave_room(&mut self, bytes: usize) {
+        let info: InfoDict = execute(&mut self.admin, "INFO memory").await;
+        let limit = info.get::<usize>("used_memory").unwrap() + bytes;
+        self.run(&format!("CONFIG SET maxmemory {limit}")).await;
+    }
+
+    async fn send_oversized_value(&self) {
+        let mut other = connection(&self.server).await;
+        let mut set = redis::cmd("SET");
+        set.arg("report").arg(vec![0_u8; 12 * MIB]);
+        let error = set.exec_async(&mut other).await.unwrap_err();
+        assert_eq!(error.code(), Some("OOM"));
+    }
+}
+
+impl Backend for Redis {
+    const KIND: ServerKind = ServerKind::Redis;
+
+    type Check = RedisCheck;
+
+    async fn start(cell: Cell) -> Self {
+        let server = start_server();
+        let mut backend = Self {
+            admin: connection(&server).await,
+            server,
+            replica: None,
+        };
+
+        match cell.event {
+            Event::FullMemory | Event::FullVolatileMemory | Event::OversizedValue => {
+                backend.run(&format!("SETRANGE old {} x", 90 * MIB)).await;
+            }
+            Event::Failover => {
+                let replica = backend.replica.insert(start_server());
+                let follow = format!("REPLICAOF 127.0.0.1 {}", backend.server.port);
+                let () = execute(&mut connection(replica).await, &follow).await;
+            }
+            _ => {}
+        }
+        backend
+    }
+
+    fn port(&self) -> u16 {
+        self.server.port
+    }
+
+    fn servers(&mut self) -> &mut [Server] {
+        std::slice::from_mut(&mut self.server)
+    }
+
+    async fn begin(&mut self, event: Event) {
+        match event {
+            Event::ChangedPassword => self.run("ACL SETUSER app resetpass >changed").await,
+            Event::ConnectionLimit => self.run("CONFIG SET maxclients 1").await,
+            Event::Lockout => {
+                self.run("CONFIG SET maxclients 1").await;
+                self.run("CLIENT KILL USER app").await;
+            }
+            Event::FullMemory => self.leave_room(MIB / 4).await,
+            Event::FullVolatileMemory => {
+                self.run("CONFIG SET maxmemory-policy volatile-lru").await;
+                self.leave_room(MIB / 4).await;
+            }
+            Event::OversizedValue => {
+                self.leave_room(8 * MIB).await;
+                self.send_oversized_value().await;
+            }
+            // This kills the primary.
+            Event::Failover => self.server = self.replica.take().unwrap(),
+            _ => {}
+        }
+    }
+
+    async fn end(&mut self, event: Event) {
+        match event {
+            Event::ChangedPassword => self.run(&format!("ACL SETUSER app >{PASSWORD}")).await,
+            Event::ConnectionLimit | Event::Lockout => self.run("CONFIG SET maxclients 100").await,
+            Event::FullMemory | Event::FullVolatileMemory => self.leave_room(1_024 * MIB).await,
+            Event::OversizedValue => self.send_oversized_value().await,
+            Event::Failover => {
+                self.admin = connection(&self.server).await;
+                self.run("REPLICAOF NO ONE").await;
+            }
+            _ => {}
+        }
+    }
+
+    fn stop(self) {
+        drop(self.server);
+    }
+
+    fn set_progress_timeout(check: RedisCheck, timeout: Duration) -> RedisCheck {
+        check.progress_timeout(timeout)
+    }
+}
+
+impl DedicatedCheck for Redis {
+    fn dedicated_check(port: u16) -> RedisCheck {
+        let check = RedisCheck::connect(&url(port)).unwrap();
+        check.expect_role(DatabaseRole::Primary)
+    }
+}
+
+/// Stores an order under a new key, and a session that expires.
+async fn store_order(
+    connection: &mut impl ConnectionLike,
+    event: Event,
+    work: Duration,
+) -> Result<(), Failure> {
+    static ORDERS: AtomicU64 = AtomicU64::new(0);
+    let key = format!("order:{}", ORDERS.fetch_add(1, Ordering::Relaxed));
+    let size = match event {
+        Event::FullMemory | Event::FullVolatileMemory => MIB / 4,
+        _ => 100,
+    };
+
+    sleep(work).await;
+    let mut writes = redis::pipe();
+    writes.set(key, vec![0_u8; size]).set_ex("session", 1, 60);
+    let result = writes.exec_async(connection).await;
+    result.map_err(|error| failure(&error))
+}
+
+fn failure(error: &RedisError) -> Failure {
+    if error.is_timeout() {
+        Failure::Timeout
+    } else {
+        Failure::Error
+    }
 }
 
 #[derive(Clone)]
-struct Deadpool(Pool);
+struct Manager(ConnectionManager, Event);
 
-impl PoolUnderTest for Deadpool {
-    type Connection = Connection;
+impl Client for Manager {
+    const NAME: &'static str = "manager";
+    const KIND: ClientKind = ClientKind::Multiplexed;
 
-    async fn start_server() -> Server {
-        start(&[])
+    type Backend = Redis;
+    type Connection = ConnectionManager;
+
+    async fn connect(Setup { port, cell, .. }: Setup) -> Self {
+        let mut config = ConnectionManagerConfig::new();
+        if cell.path == Path::Slow {
+            config = config
+                .set_connection_timeout(SLOW_TIMEOUT)
+                .set_response_timeout(SLOW_TIMEOUT);
+        }
+        let client = redis::Client::open(url(port)).unwrap();
+        let manager = ConnectionManager::new_with_config(client, config).await;
+        Self(manager.unwrap(), cell.event)
     }
 
-    async fn refuse_logins(port: u16) -> impl Future<Output = ()> {
-        let mut admin = crate::connection_to(port).await;
-        let () = execute(&mut admin, "CONFIG SET maxclients 1").await;
-        let () = execute(&mut admin, "CLIENT KILL TYPE normal").await;
-        async move { execute(&mut admin, "CONFIG SET maxclients 100").await }
+    fn check(&self) -> RedisCheck {
+        RedisCheck::new(self.0.clone()).expect_role(DatabaseRole::Primary)
     }
 
-    fn new(port: u16) -> Self {
-        let mut config = Config::from_url(format!("redis://127.0.0.1:{port}"));
-        config.pool = Some(PoolConfig::new(POOL_SIZE as usize));
-        Self(config.create_pool(Some(Runtime::Tokio1)).unwrap())
+    async fn acquire(&self) -> Result<ConnectionManager, Failure> {
+        Ok(self.0.clone())
     }
 
-    fn check(&self, progress_timeout: Duration) -> Registration {
-        let check = RedisCheck::new(self.0.clone());
-        check.progress_timeout(progress_timeout).into()
+    async fn write(
+        &self,
+        connection: &mut Self::Connection,
+        work: Duration,
+    ) -> Result<(), Failure> {
+        store_order(connection, self.1, work).await
+    }
+}
+
+#[derive(Clone)]
+struct Deadpool(Pool, Event);
+
+impl Client for Deadpool {
+    const NAME: &'static str = "deadpool";
+    const KIND: ClientKind = ClientKind::Pool;
+
+    type Backend = Redis;
+    type Connection = deadpool_redis::Connection;
+
+    async fn connect(Setup { port, cell, .. }: Setup) -> Self {
+        let mut config = AsyncConnectionConfig::new();
+        if cell.path == Path::Slow {
+            config = config
+                .set_connection_timeout(SLOW_TIMEOUT)
+                .set_response_timeout(SLOW_TIMEOUT);
+        }
+        let manager = deadpool_redis::Manager::new_with_config(url(port), config).unwrap();
+        let pool = Pool::builder(manager).max_size(POOL_SIZE as usize);
+        Self(pool.runtime(Runtime::Tokio1).build().unwrap(), cell.event)
     }
 
-    async fn acquire(&self) -> Option<Connection> {
-        self.0.get().await.ok()
+    fn check(&self) -> RedisCheck {
+        RedisCheck::new(self.0.clone()).expect_role(DatabaseRole::Primary)
     }
 
-    async fn query(connection: &mut Connection) -> bool {
-        redis::cmd("DBSIZE").exec_async(connection).await.is_ok()
+    async fn acquire(&self) -> Result<Self::Connection, Failure> {
+        self.0.get().await.map_err(|error| match error {
+            PoolError::Backend(error) => failure(&error),
+            _ => Failure::Error,
+        })
+    }
+
+    async fn write(
+        &self,
+        connection: &mut Self::Connection,
+        work: Duration,
+    ) -> Result<(), Failure> {
+        store_order(connection, self.1, work).await
     }
 }

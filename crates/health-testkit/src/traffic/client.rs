@@ -1,0 +1,146 @@
+//! The traits by which the tests of a server crate add their clients and servers to the matrix.
+#![allow(async_fn_in_trait, reason = "only the thread of a cell calls these")]
+
+use std::time::Duration;
+
+use health_core::Registration;
+
+use super::cell::{Cell, ClientKind, Event, Profile, ServerKind};
+use super::clock::Clock;
+use super::oracle::Timeline;
+use super::script::{self, Start};
+use crate::server::Server;
+
+/// The size of each pool.
+pub const POOL_SIZE: u32 = 10;
+
+/// The servers of one cell.
+pub trait Backend: Sized {
+    const KIND: ServerKind;
+
+    type Check: Into<Registration>;
+
+    /// Starts the servers with the service's data, and whatever else the cell's event needs.
+    async fn start(cell: Cell) -> Self;
+
+    /// The port to which clients connect. A failover may change it.
+    fn port(&self) -> u16;
+
+    /// The processes that a freeze suspends, and that a kill ends.
+    fn servers(&mut self) -> &mut [Server];
+
+    /// Starts a pooler in front of `port`, if this kind of server has one.
+    fn start_pooler(_port: u16) -> Option<Server> {
+        None
+    }
+
+    /// Begins an event that depends on the kind of server. It ignores the others, which happen to
+    /// the processes, the network or the service.
+    async fn begin(&mut self, event: Event);
+
+    /// Ends what [`begin`](Self::begin) has begun.
+    async fn end(&mut self, event: Event);
+
+    fn stop(self);
+
+    fn set_progress_timeout(check: Self::Check, timeout: Duration) -> Self::Check;
+}
+
+/// The client of one replica of the service.
+pub trait Client: Clone + Send + Sync + 'static {
+    const NAME: &'static str;
+    const KIND: ClientKind;
+
+    type Backend: Backend;
+    type Connection: Send + 'static;
+
+    /// Creates a client with default options. A pool has [`POOL_SIZE`] connections.
+    async fn connect(setup: Setup) -> Self;
+
+    /// Creates the check that the documents show for this client.
+    fn check(&self) -> <Self::Backend as Backend>::Check;
+
+    fn acquire(&self) -> impl Future<Output = Result<Self::Connection, Failure>> + Send;
+
+    /// Writes to the server, and takes the time of `work` for it.
+    fn write(
+        &self,
+        connection: &mut Self::Connection,
+        work: Duration,
+    ) -> impl Future<Output = Result<(), Failure>> + Send;
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Setup {
+    pub port: u16,
+    pub cell: Cell,
+    pub clock: Clock,
+}
+
+/// Why a request has not succeeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// The request has only waited, until the service or its client gave up.
+    Timeout,
+    /// The server has refused the request, or the connection has failed.
+    Error,
+}
+
+/// A client in the list of a matrix.
+#[derive(Clone, Copy)]
+pub struct Subject {
+    pub(super) profile: Profile,
+    pub(super) run: fn(Cell, Clock, Start<'_>) -> Vec<Timeline>,
+}
+
+impl Subject {
+    pub fn of<C: Client>() -> Self {
+        Self {
+            profile: Profile {
+                server: C::Backend::KIND,
+                name: C::NAME,
+                kind: C::KIND,
+            },
+            run: script::run::<C>,
+        }
+    }
+}
+
+/// A kind of server whose check can connect by itself.
+pub trait DedicatedCheck: Backend {
+    fn dedicated_check(port: u16) -> Self::Check;
+}
+
+/// A service that uses the pool `C`, and whose check has a dedicated connection.
+#[derive(Clone)]
+pub struct WithDedicatedCheck<C> {
+    pool: C,
+    port: u16,
+}
+
+impl<C: Client<Backend: DedicatedCheck>> Client for WithDedicatedCheck<C> {
+    const NAME: &'static str = "dedicated";
+    const KIND: ClientKind = ClientKind::Dedicated;
+
+    type Backend = C::Backend;
+    type Connection = C::Connection;
+
+    async fn connect(setup: Setup) -> Self {
+        Self {
+            pool: C::connect(setup).await,
+            port: setup.port,
+        }
+    }
+
+    fn check(&self) -> <C::Backend as Backend>::Check {
+        C::Backend::dedicated_check(self.port)
+    }
+
+    async fn acquire(&self) -> Result<C::Connection, Failure> {
+        self.pool.acquire().await
+    }
+
+    async fn write(&self, connection: &mut C::Connection, work: Duration) -> Result<(), Failure> {
+        self.pool.write(connection, work).await
+    }
+}

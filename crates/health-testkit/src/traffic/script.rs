@@ -1,0 +1,209 @@
+//! Runs one cell: starts its servers and its service, lets the event happen, and waits for the
+//! recovery.
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Barrier;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep};
+
+use super::cell::{Cell, Event, Path};
+use super::client::{Backend, Client, POOL_SIZE, Setup};
+use super::clock::Clock;
+use super::limits::limits;
+use super::link::Link;
+use super::oracle::Timeline;
+use super::replica::{Node, Replica};
+use crate::server::Server;
+
+/// The longest wait for requests to succeed, or for a node to become ready, in seconds.
+const PATIENCE: f64 = 120.0;
+/// For how many seconds the service is observed after it has recovered.
+const AFTERMATH: f64 = 15.0;
+/// Keeps the first logins and the events of the cells apart.
+const STAGGER: Duration = Duration::from_millis(130);
+
+/// When a cell may start its clock.
+#[derive(Clone, Copy)]
+pub(super) struct Start<'a> {
+    /// Opens once all cells have their servers, whose start takes the CPU that the checks need.
+    pub(super) barrier: &'a Barrier,
+    pub(super) position: usize,
+}
+
+/// Returns a timeline for each node.
+pub(super) fn run<C: Client>(cell: Cell, clock: Clock, start: Start<'_>) -> Vec<Timeline> {
+    // The service runs on the worker, so this thread may block while it stops or starts a server.
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    let runtime = runtime.worker_threads(1).enable_all().build().unwrap();
+
+    let start_servers = || runtime.block_on(Environment::<C::Backend>::start(cell, clock));
+    let environment = catch_unwind(AssertUnwindSafe(start_servers));
+    start.barrier.wait();
+    let mut environment = environment.unwrap_or_else(|panic| resume_unwind(panic));
+
+    let timelines = runtime.block_on(async {
+        sleep(STAGGER * u32::try_from(start.position).unwrap()).await;
+        play::<C>(cell, clock, &mut environment).await
+    });
+    drop(runtime);
+    environment.backend.stop();
+    timelines
+}
+
+async fn play<C: Client>(
+    cell: Cell,
+    clock: Clock,
+    environment: &mut Environment<C::Backend>,
+) -> Vec<Timeline> {
+    let port = environment.port();
+    let setup = Setup { port, cell, clock };
+    let origin = Instant::now();
+    let connect = |_| Replica::<C>::connect(setup, origin);
+    let replicas = join_all((0..cell.path.replicas()).map(connect)).await;
+    let mut nodes: Vec<_> = replicas.iter().map(Replica::start_node).collect();
+    wait_until_ready(clock, &nodes).await;
+
+    replicas.iter().for_each(Replica::start_load);
+    clock.sleep(warm_up(cell)).await;
+
+    // An event in the service happens to its first replica.
+    let first = &replicas[0];
+    let mut taken = Vec::new();
+    if let Event::Leak | Event::Silence | Event::SilenceWithTimeouts = cell.event {
+        let connections = join_all((0..POOL_SIZE).map(|_| first.client.acquire())).await;
+        taken.extend(connections.into_iter().map(Result::unwrap));
+    }
+
+    let began = clock.seconds_since(origin);
+    environment.begin(cell.event).await;
+    match cell.event {
+        Event::Silence | Event::SilenceWithTimeouts => {
+            for connection in taken.drain(..) {
+                first.spawn_request(Some(connection));
+            }
+        }
+        Event::NewNode => {
+            nodes.push(first.start_node());
+            wait_until_ready(clock, &nodes).await;
+        }
+        _ => {}
+    }
+    clock.sleep(duration(cell, clock)).await;
+
+    drop(taken);
+    environment.end(cell.event).await;
+    let ended = clock.seconds_since(origin);
+
+    let is_serving = || replicas.iter().all(|each| each.has_served_since(ended));
+    if cell.event != Event::NewNode {
+        clock.wait_for(PATIENCE, is_serving).await;
+        wait_until_ready(clock, &nodes).await;
+        clock.sleep(AFTERMATH).await;
+    }
+
+    let owners = replicas.iter().cycle();
+    let timeline = |(replica, node): (&Replica<C>, _)| replica.timeline(node, began..ended);
+    owners.zip(&nodes).map(timeline).collect()
+}
+
+async fn wait_until_ready(clock: Clock, nodes: &[Node]) {
+    let all_are_ready = || nodes.iter().all(Node::is_ready);
+    clock.wait_for(PATIENCE, all_are_ready).await;
+}
+
+/// For how many seconds the load runs before the event.
+fn warm_up(cell: Cell) -> f64 {
+    match cell.event {
+        // By then the queue of an overloaded pool is at or near its full length.
+        Event::NewNode => 40.0,
+        // By then a request waits longer than a run of the check.
+        _ if cell.load.exceeds_capacity() => 20.0,
+        _ => 10.0,
+    }
+}
+
+/// For how many seconds the event lasts.
+pub(super) fn duration(cell: Cell, clock: Clock) -> f64 {
+    match cell.event {
+        Event::Failover => 3.0,
+        Event::Freeze => 4.0,
+        Event::OversizedValue => 20.0,
+        Event::TableLock => 45.0,
+        // This outlasts the progress timeout, and the minute after which a dedicated connection
+        // logs in again.
+        Event::None | Event::ChangedPassword | Event::ConnectionLimit | Event::NewNode => 80.0,
+        _ => limits(cell, clock).unready_within + 20.0,
+    }
+}
+
+/// Everything outside of the service: its servers, and the path to them.
+struct Environment<B> {
+    backend: B,
+    link: Option<Link>,
+    pooler: Option<Server>,
+}
+
+impl<B: Backend> Environment<B> {
+    async fn start(cell: Cell, clock: Clock) -> Self {
+        // Otherwise the servers would starve the cells of other processes.
+        static STARTS: Semaphore = Semaphore::const_new(4);
+        let _permit = STARTS.acquire().await;
+
+        let mut environment = Self {
+            backend: B::start(cell).await,
+            link: None,
+            pooler: None,
+        };
+        let affects_network = matches!(
+            cell.event,
+            Event::BlackHole | Event::Failover | Event::Silence | Event::SilenceWithTimeouts
+        );
+        if affects_network || cell.path == Path::Slow {
+            let delay = clock.seconds(cell.path.delay());
+            environment.link = Some(Link::start(environment.port(), delay).await);
+        }
+        if cell.path == Path::PgBouncer {
+            environment.pooler = Some(B::start_pooler(environment.port()).unwrap());
+        }
+        environment
+    }
+
+    /// The port to which the service connects.
+    fn port(&self) -> u16 {
+        match (&self.pooler, &self.link) {
+            (Some(pooler), _) => pooler.port,
+            (None, Some(link)) => link.port,
+            (None, None) => self.backend.port(),
+        }
+    }
+
+    async fn begin(&mut self, event: Event) {
+        if let Some(link) = &mut self.link {
+            match event {
+                Event::Kill | Event::Failover => link.refuse().await,
+                Event::BlackHole => link.silence_all(),
+                Event::Silence | Event::SilenceWithTimeouts => link.silence_open(),
+                _ => {}
+            }
+        }
+        match event {
+            Event::Freeze => self.backend.servers().iter().for_each(Server::suspend),
+            Event::Kill => self.backend.servers().iter_mut().for_each(Server::kill),
+            _ => self.backend.begin(event).await,
+        }
+    }
+
+    async fn end(&mut self, event: Event) {
+        match event {
+            Event::Freeze => self.backend.servers().iter().for_each(Server::resume),
+            Event::Kill => self.backend.servers().iter_mut().for_each(Server::restart),
+            _ => self.backend.end(event).await,
+        }
+        if let Some(link) = &mut self.link {
+            link.restore(self.backend.port()).await;
+        }
+    }
+}
