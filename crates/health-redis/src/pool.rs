@@ -14,12 +14,27 @@ use crate::error::{pool_error, pool_login_error, server_error};
 /// A pool of either kind.
 #[async_trait]
 pub(crate) trait CommandPool: Pool {
-    /// Sends a command, and returns its response and its latency in milliseconds.
-    async fn send(&self, command: &Cmd) -> Result<(Value, f64), ServerError>;
+    /// Waits for a connection.
+    async fn lease(&self) -> Result<Lease, ServerError>;
 
     /// Whether the pool has connections, and all are in use.
     fn is_exhausted(&self) -> bool {
         self.has_connections() && !self.has_idle_connection()
+    }
+}
+
+/// A connection that returns to its pool when it is dropped.
+pub(crate) struct Lease(Box<dyn AsRef<MultiplexedConnection> + Send + Sync>);
+
+impl Lease {
+    /// Sends a command, and returns its response and its latency in milliseconds.
+    ///
+    /// Cancel safe. The client discards a late response, and the pool sends a `PING` before the
+    /// connection is used again.
+    pub(crate) async fn send(&self, command: &Cmd) -> Result<(Value, f64), ServerError> {
+        let mut connection = (*self.0).as_ref().clone();
+        let response = timed(connection.req_packed_command(command)).await;
+        response.map_err(server_error)
     }
 }
 
@@ -60,14 +75,10 @@ impl<M: Manager<Error = RedisError>, C: From<Object<M>>> SharedPool<M, C> {
 impl<M, C> CommandPool for SharedPool<M, C>
 where
     M: Manager<Type = MultiplexedConnection, Error = RedisError> + 'static,
-    C: From<Object<M>> + ConnectionLike + Send + 'static,
+    C: From<Object<M>> + ConnectionLike + AsRef<MultiplexedConnection> + Send + Sync + 'static,
 {
-    async fn send(&self, command: &Cmd) -> Result<(Value, f64), ServerError> {
-        // Dropped before the response, the connection goes back to the pool, which sends a `PING`
-        // before it is used again. The client discards the late response.
-        let mut connection = self.acquire().await?;
-        let response = timed(connection.req_packed_command(command)).await;
-        response.map_err(server_error)
+    async fn lease(&self) -> Result<Lease, ServerError> {
+        Ok(Lease(Box::new(self.acquire().await?)))
     }
 }
 
