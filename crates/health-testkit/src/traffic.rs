@@ -2,8 +2,8 @@
 //! requests experience.
 //!
 //! Each [`Cell`] of the matrix combines a client, a path, a load and an event, and has separate
-//! servers. `cargo xtask soak` runs the whole matrix in real time. CI runs a few cells with a faster
-//! [`Clock`].
+//! servers. `cargo xtask soak` runs the whole matrix in real time. CI runs a few cells with a
+//! faster [`Clock`].
 //!
 //! | file | job |
 //! |---|---|
@@ -12,6 +12,7 @@
 //! | `client.rs` | The traits that a server crate's tests implement. |
 //! | `script.rs` | Runs one cell. |
 //! | `replica.rs` | The service: its requests and its node. |
+//! | `clock.rs` | Real and scaled time. |
 //! | `link.rs` | A slow or faulty network. |
 //! | `oracle.rs` | Compares readiness with the requests. |
 //! | `limits.rs` | The documented times, and the cells that cannot be right. |

@@ -70,6 +70,10 @@ impl Redis {
         execute(&mut self.admin, words).await
     }
 
+    async fn store_old_data(&mut self, bytes: usize) {
+        self.run(&format!("SETRANGE old {bytes} x")).await;
+    }
+
     /// Sets `maxmemory` so that this much of it is free.
     async fn leave_room(&mut self, bytes: usize) {
         let info: InfoDict = execute(&mut self.admin, "INFO memory").await;
@@ -100,9 +104,8 @@ impl Backend for Redis {
         };
 
         match cell.event {
-            Event::FullMemory | Event::FullVolatileMemory | Event::OversizedValue => {
-                backend.run(&format!("SETRANGE old {} x", 90 * MIB)).await;
-            }
+            Event::FullMemory | Event::FullVolatileMemory => backend.store_old_data(40 * MIB).await,
+            Event::OversizedValue => backend.store_old_data(90 * MIB).await,
             Event::Failover => {
                 let replica = backend.replica.insert(start_server());
                 let follow = format!("REPLICAOF 127.0.0.1 {}", backend.server.port);

@@ -82,6 +82,9 @@ pub enum Load {
     Overloaded,
     /// Requests arrive at five times the capacity.
     Flooded,
+    /// Four workers send requests back to back. A fifth starts with the event, so that the pool has
+    /// room for more connections, but none to spare.
+    Workers,
 }
 
 impl Load {

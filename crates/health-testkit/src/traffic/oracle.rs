@@ -43,11 +43,11 @@ pub(super) struct Sample {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     /// How soon a node is unready when all requests fail.
-    pub(super) unready_within: f64,
+    pub(super) failure: f64,
     /// How soon a node is unready when all requests only wait.
-    pub(super) stuck_within: f64,
+    pub(super) no_progress: f64,
     /// How soon a node is ready after its start, or after requests succeed again.
-    pub(super) ready_within: f64,
+    pub(super) recovery: f64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,19 +82,16 @@ pub(super) struct Gap {
 
 impl Gap {
     fn allows_unready(&self, time: f64, limits: Limits) -> bool {
-        let start = match self.failing_since {
-            Some(_) => self.time.start,
-            None => self.time.start + STUCK_AFTER,
-        };
-        start < self.time.end && (start..self.time.end + limits.ready_within).contains(&time)
+        let start = self.failing_since.unwrap_or(self.time.start + STUCK_AFTER);
+        start < self.time.end && (start..self.time.end + limits.recovery).contains(&time)
     }
 
     /// The node may see the recovery before the first request does.
     fn requires_unready(&self, time: f64, limits: Limits) -> bool {
         const LEAD: f64 = 10.0;
         let start = match self.failing_since {
-            Some(since) => since + limits.unready_within,
-            None => self.time.start + limits.stuck_within,
+            Some(since) => since + limits.failure,
+            None => self.time.start + limits.no_progress,
         };
         (start..self.time.end - LEAD).contains(&time)
     }
@@ -144,7 +141,7 @@ impl Timeline {
 
         for sample in &self.samples {
             let time = sample.time;
-            let may_be_unready = time < started + limits.ready_within
+            let may_be_unready = time < started + limits.recovery
                 || gaps.iter().any(|gap| gap.allows_unready(time, limits));
             is_recovering = !sample.is_ready && (is_recovering || may_be_unready);
 
@@ -180,9 +177,9 @@ mod tests {
     use super::*;
 
     const LIMITS: Limits = Limits {
-        unready_within: 10.0,
-        stuck_within: 71.0,
-        ready_within: 10.0,
+        failure: 10.0,
+        no_progress: 71.0,
+        recovery: 10.0,
     };
 
     /// What happens to the requests from second 20 on.
@@ -251,7 +248,7 @@ mod tests {
             (Errors, 65, 35..66, Some((BecomesUnready, 30, 34))),
             (Errors, 65, 30..45, Some((BecomesUnready, 45, 54))),
             (Errors, 65, 30..80, Some((BecomesReady, 75, 79))),
-            (Errors, 65, 15..66, Some((StaysReady, 15, 18))),
+            (Errors, 65, 15..66, Some((StaysReady, 15, 19))),
             (Errors, 200, 30..200, None),
             (Errors, 200, 30..195, Some((BecomesUnready, 195, 199))),
             // Some requests fail.

@@ -34,7 +34,7 @@ const COMBINATIONS: [(Path, Load, Event); 12] = [
     (Path::Direct, Load::Busy, Event::FullVolatileMemory),
     (Path::Direct, Load::Busy, Event::OversizedValue),
     // The pool has room for more connections, but cannot open them.
-    (Path::Direct, Load::Busy, Event::ChangedPassword),
+    (Path::Direct, Load::Workers, Event::ChangedPassword),
     // Under this load, a login on a busy machine outlasts the scaled timeout of a check.
     (Path::Direct, Load::Flooded, Event::NewNode),
     (Path::Direct, Load::Flooded, Event::Kill),
@@ -51,17 +51,18 @@ fn makes_sense(cell: Cell) -> bool {
         Load::Idle | Load::Busy => true,
         // Requests do not hold a multiplexed connection, so they cannot use it up.
         Load::Overloaded => kind != ClientKind::Multiplexed,
-        Load::Flooded => kind == ClientKind::Pool,
+        Load::Flooded | Load::Workers => kind == ClientKind::Pool,
     };
     let is_event_possible = match cell.event {
         Event::TableLock => matches!(server, ServerKind::Postgres | ServerKind::Mysql),
         Event::FullMemory | Event::FullVolatileMemory | Event::OversizedValue => {
             server == ServerKind::Redis
         }
-        Event::Leak | Event::Silence | Event::SilenceWithTimeouts | Event::Lockout => {
-            kind == ClientKind::Pool
-        }
-        Event::NewNode => kind == ClientKind::Pool,
+        Event::Leak
+        | Event::Silence
+        | Event::SilenceWithTimeouts
+        | Event::Lockout
+        | Event::NewNode => kind == ClientKind::Pool,
         _ => true,
     };
     is_path_possible && is_load_possible && is_event_possible

@@ -5,6 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use health_core::integration::lock;
 use health_core::{CheckExt, Health, Probe, Registration};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, interval_at, timeout};
 
 use super::cell::{Cell, ClientKind, Event, Load, Path};
@@ -14,6 +16,10 @@ use super::oracle::{Request, Sample, Timeline};
 
 /// For how many seconds a request of a loaded service holds its connection.
 const WORK: f64 = 2.0;
+const WORKERS: u32 = 4;
+/// How many requests a pool on the slow path has in flight; the service sheds the others. In a
+/// longer queue, each request would time out during its login, and the pool would never fill again.
+const SLOW_CONCURRENCY: usize = 40;
 /// The `default_pool_size` of `PgBouncer`.
 const POOLER_SIZE: u32 = 20;
 /// The seconds between two samples of readiness.
@@ -81,36 +87,72 @@ impl<C: Client> Replica<C> {
         }
     }
 
-    /// Sends requests at the rate of the cell's load, whether or not earlier ones have ended.
-    pub(super) fn start_load(&self) {
-        let period = self.setup.clock.seconds(1.0 / rate(self.setup.cell));
+    /// Sends requests until the returned set is dropped. Those in flight then continue.
+    pub(super) fn start_load(&self, load: Load) -> JoinSet<()> {
+        let mut sources = JoinSet::new();
+        match rate(self.setup.cell, load) {
+            Some(rate) => _ = sources.spawn(self.clone().send_at(rate, load)),
+            None => sources.extend((0..WORKERS).map(|_| self.clone().work())),
+        }
+        sources
+    }
+
+    /// Sends requests whether or not earlier ones have ended.
+    async fn send_at(self, rate: f64, load: Load) {
+        let limit = match self.setup.cell {
+            Cell {
+                path: Path::Slow,
+                client,
+                ..
+            } if client.kind != ClientKind::Multiplexed => SLOW_CONCURRENCY,
+            _ => Semaphore::MAX_PERMITS,
+        };
+        let in_flight = Arc::new(Semaphore::new(limit));
+        let work = if load == Load::Idle { 0.0 } else { WORK };
+
+        let period = self.setup.clock.seconds(1.0 / rate);
         let first = Instant::now() + period.mul_f64(fastrand::f64());
         let mut arrivals = interval_at(first, period);
-        let replica = self.clone();
-        tokio::spawn(async move {
-            loop {
-                arrivals.tick().await;
-                replica.spawn_request(None);
+        loop {
+            arrivals.tick().await;
+            if let Ok(permit) = Arc::clone(&in_flight).try_acquire_owned() {
+                let replica = self.clone();
+                tokio::spawn(async move {
+                    replica.send(None, work).await;
+                    drop(permit);
+                });
             }
-        });
+        }
     }
 
-    /// Sends a request on `connection`, or on the next one that the client provides.
-    pub(super) fn spawn_request(&self, connection: Option<C::Connection>) {
+    /// Sends requests back to back, with a pause after a failure.
+    pub(super) async fn work(self) {
+        loop {
+            if !self.send(None, WORK).await {
+                self.setup.clock.sleep(1.0).await;
+            }
+        }
+    }
+
+    pub(super) fn spawn_request(&self, connection: C::Connection) {
         let replica = self.clone();
-        tokio::spawn(async move {
-            let sent = replica.now();
-            let result = replica.request(connection).await;
-            let mut requests = lock(&replica.requests);
-            requests.push(Request {
-                sent,
-                ended: replica.now(),
-                result,
-            });
-        });
+        tokio::spawn(async move { replica.send(Some(connection), WORK).await });
     }
 
-    async fn request(&self, connection: Option<C::Connection>) -> Result<(), Failure> {
+    /// Sends a request on `connection`, or on the next one that the client provides. Records it,
+    /// and returns whether it has succeeded.
+    async fn send(&self, connection: Option<C::Connection>, work: f64) -> bool {
+        let sent = self.now();
+        let result = self.request(connection, work).await;
+        lock(&self.requests).push(Request {
+            sent,
+            ended: self.now(),
+            result,
+        });
+        result.is_ok()
+    }
+
+    async fn request(&self, connection: Option<C::Connection>, work: f64) -> Result<(), Failure> {
         let Setup { cell, clock, .. } = self.setup;
         let (acquire_limit, write_limit) = match cell.event {
             Event::SilenceWithTimeouts => (10.0, 10.0),
@@ -124,7 +166,6 @@ impl<C: Client> Replica<C> {
             let acquire = timeout(clock.seconds(acquire_limit), self.client.acquire());
             acquire.await.unwrap_or(Err(Failure::Timeout))?
         };
-        let work = if cell.load == Load::Idle { 0.0 } else { WORK };
         let write = self.client.write(&mut connection, clock.seconds(work));
         let write = timeout(clock.seconds(write_limit), write);
         write.await.unwrap_or(Err(Failure::Timeout))
@@ -161,8 +202,8 @@ impl Node {
     }
 }
 
-/// How many requests a replica sends in a second.
-fn rate(cell: Cell) -> f64 {
+/// How many requests a replica sends in a second. Workers have no fixed rate.
+fn rate(cell: Cell, load: Load) -> Option<f64> {
     let connections = match cell.path {
         Path::PgBouncer => f64::from(POOLER_SIZE) / f64::from(cell.path.replicas()),
         Path::Direct | Path::Slow => f64::from(POOL_SIZE),
@@ -173,11 +214,12 @@ fn rate(cell: Cell) -> f64 {
     let highest_capacity = connections / (WORK + delay);
     let lowest_capacity = connections / (WORK + 3.0 * delay);
 
-    match cell.load {
+    Some(match load {
         Load::Idle => 1.0 / (1.0 + delay),
         Load::Busy if cell.client.kind == ClientKind::Multiplexed => 20.0,
         Load::Busy => 0.5 * lowest_capacity,
         Load::Overloaded => 2.0 * highest_capacity,
         Load::Flooded => 5.0 * highest_capacity,
-    }
+        Load::Workers => return None,
+    })
 }

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-use super::cell::{Cell, Event, Path};
+use super::cell::{Cell, Event, Load, Path};
 use super::client::{Backend, Client, POOL_SIZE, Setup};
 use super::clock::Clock;
 use super::limits::limits;
@@ -18,7 +18,7 @@ use super::oracle::Timeline;
 use super::replica::{Node, Replica};
 use crate::server::Server;
 
-/// The longest wait for requests to succeed, or for a node to become ready, in seconds.
+/// The longest wait for requests to succeed, or for a new node to become ready, in seconds.
 const PATIENCE: f64 = 120.0;
 /// For how many seconds the service is observed after it has recovered.
 const AFTERMATH: f64 = 15.0;
@@ -63,10 +63,22 @@ async fn play<C: Client>(
     let origin = Instant::now();
     let connect = |_| Replica::<C>::connect(setup, origin);
     let replicas = join_all((0..cell.path.replicas()).map(connect)).await;
-    let mut nodes: Vec<_> = replicas.iter().map(Replica::start_node).collect();
-    wait_until_ready(clock, &nodes).await;
+    let start_load =
+        |load| -> Vec<_> { replicas.iter().map(|each| each.start_load(load)).collect() };
+    let wait_until_served = async |since| {
+        let is_served = || replicas.iter().all(|each| each.has_served_since(since));
+        clock.wait_for(PATIENCE, is_served).await;
+    };
+    // The oracle reports a node that takes longer.
+    let ready_limit = 3.0 * limits(cell, clock).recovery;
 
-    replicas.iter().for_each(Replica::start_load);
+    let first_requests = start_load(Load::Idle);
+    wait_until_served(0.0).await;
+    let mut nodes: Vec<_> = replicas.iter().map(Replica::start_node).collect();
+    wait_until_ready(clock, &nodes, ready_limit).await;
+
+    drop(first_requests);
+    let _load = start_load(cell.load);
     clock.sleep(warm_up(cell)).await;
 
     // An event in the service happens to its first replica.
@@ -82,13 +94,14 @@ async fn play<C: Client>(
     match cell.event {
         Event::Silence | Event::SilenceWithTimeouts => {
             for connection in taken.drain(..) {
-                first.spawn_request(Some(connection));
+                first.spawn_request(connection);
             }
         }
         Event::NewNode => {
             nodes.push(first.start_node());
-            wait_until_ready(clock, &nodes).await;
+            wait_until_ready(clock, &nodes, PATIENCE).await;
         }
+        _ if cell.load == Load::Workers => _ = tokio::spawn(first.clone().work()),
         _ => {}
     }
     clock.sleep(duration(cell, clock)).await;
@@ -97,10 +110,9 @@ async fn play<C: Client>(
     environment.end(cell.event).await;
     let ended = clock.seconds_since(origin);
 
-    let is_serving = || replicas.iter().all(|each| each.has_served_since(ended));
     if cell.event != Event::NewNode {
-        clock.wait_for(PATIENCE, is_serving).await;
-        wait_until_ready(clock, &nodes).await;
+        wait_until_served(ended).await;
+        wait_until_ready(clock, &nodes, ready_limit).await;
         clock.sleep(AFTERMATH).await;
     }
 
@@ -109,9 +121,9 @@ async fn play<C: Client>(
     owners.zip(&nodes).map(timeline).collect()
 }
 
-async fn wait_until_ready(clock: Clock, nodes: &[Node]) {
+async fn wait_until_ready(clock: Clock, nodes: &[Node], limit: f64) {
     let all_are_ready = || nodes.iter().all(Node::is_ready);
-    clock.wait_for(PATIENCE, all_are_ready).await;
+    clock.wait_for(limit, all_are_ready).await;
 }
 
 /// For how many seconds the load runs before the event.
@@ -135,7 +147,7 @@ pub(super) fn duration(cell: Cell, clock: Clock) -> f64 {
         // This outlasts the progress timeout, and the minute after which a dedicated connection
         // logs in again.
         Event::None | Event::ChangedPassword | Event::ConnectionLimit | Event::NewNode => 80.0,
-        _ => limits(cell, clock).unready_within + 20.0,
+        _ => limits(cell, clock).failure + 20.0,
     }
 }
 

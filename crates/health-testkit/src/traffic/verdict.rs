@@ -62,6 +62,7 @@ impl Verdict {
         let problem = violations.first().map(|first| describe(first, timeline));
         if let Some(problem) = problem.or_else(|| flaw(cell, clock, timeline)) {
             parts.push(problem);
+            parts.extend(stall(timeline));
             grade = Grade::Failed;
         }
         Self {
@@ -112,8 +113,8 @@ fn measure(cell: Cell, timeline: &Timeline) -> Vec<String> {
         parts.push("never ready".to_owned());
         return parts;
     };
-    if cell.event == Event::NewNode {
-        let startup = samples[first_ready].time - samples[0].time;
+    let startup = samples[first_ready].time - samples[0].time;
+    if cell.event == Event::NewNode || startup > 10.0 {
         parts.push(format!("starts in {startup:.0} s"));
     }
 
@@ -123,7 +124,7 @@ fn measure(cell: Cell, timeline: &Timeline) -> Vec<String> {
         return parts;
     };
     let last = unready.next_back().unwrap_or(first);
-    let gap = gap.filter(|gap| gap.time.start <= first.time);
+    let gap = gap.filter(|gap| (gap.time.start..gap.time.end + 10.0).contains(&first.time));
     let cause = gap.as_ref().and_then(|gap| gap.failing_since);
     let after = first.time - cause.unwrap_or(timeline.event.start);
     parts.push(format!("unready after {after:.1} s"));
@@ -146,9 +147,16 @@ fn describe(violation: &Violation, timeline: &Timeline) -> String {
     format!("{problem}, from {start:.1} to {end:.1} s after the event began: \"{message}\"")
 }
 
+/// Reports a pause in the samples. It means that the machine was too busy to run the cell.
+fn stall(timeline: &Timeline) -> Option<String> {
+    let pauses = timeline.samples.array_windows();
+    let longest = pauses.map(|[a, b]| b.time - a.time).fold(0.0, f64::max);
+    (longest > 1.0).then(|| format!("the machine stalled for {longest:.1} s"))
+}
+
 /// Finds out whether the cell has failed to test what its name says.
 fn flaw(cell: Cell, clock: Clock, timeline: &Timeline) -> Option<String> {
-    let longest_gap = longest_gap(timeline).map_or(0.0, |gap| length(&gap.time));
+    let unserved: f64 = timeline.gaps().iter().map(|gap| length(&gap.time)).sum();
     let has_long_wait = || {
         timeline
             .requests
@@ -156,9 +164,9 @@ fn flaw(cell: Cell, clock: Clock, timeline: &Timeline) -> Option<String> {
             .any(|each| each.ended - each.sent > 10.0)
     };
 
-    let flaw = if longest_gap.is_infinite() {
+    let flaw = if unserved.is_infinite() {
         "the requests do not recover"
-    } else if cell.event.stops_requests() && longest_gap < duration(cell, clock) - 9.0 {
+    } else if cell.event.stops_requests() && unserved < duration(cell, clock) - 9.0 {
         "the event has not stopped the requests"
     } else if cell.load.exceeds_capacity() && !has_long_wait() {
         "the pool was not overloaded"
