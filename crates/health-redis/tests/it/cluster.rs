@@ -196,7 +196,7 @@ async fn one_dead_shard_degrades_the_services_connection_and_a_dead_cluster_is_u
 #[tokio::test]
 async fn the_services_connection_is_healthy_after_a_failover() {
     let mut cluster = Cluster::start(Vec::new).await;
-    cluster.add_replica(2).await;
+    cluster.add_replica(2, Vec::new()).await;
     let service = service_connection(&cluster).await;
     let check = RedisCheck::new(service.clone()).expect_role(DatabaseRole::Primary);
     reports(&check, Status::Healthy, "redis responds").await;

@@ -42,7 +42,7 @@ async fn wait_until_healthy(checks: &[Monitored]) {
 
 #[tokio::test]
 async fn the_checks_follow_a_failover_and_fail_without_a_primary() {
-    let mut set = SentinelSet::start().await;
+    let mut set = SentinelSet::start(Vec::new).await;
     let mut checks = Vec::from(sources(&set).map(expect_primary));
     checks.extend(sources(&set).map(RedisCheck::new).map(monitor));
     let stores = sources(&set).map(RedisKeyValue::new);
@@ -78,7 +78,7 @@ async fn the_checks_follow_a_failover_and_fail_without_a_primary() {
 
 #[tokio::test]
 async fn only_a_fixed_address_stays_on_a_demoted_server() {
-    let set = SentinelSet::start().await;
+    let set = SentinelSet::start(Vec::new).await;
     let checks = sources(&set).map(expect_primary);
     wait_until_healthy(&checks).await;
 
@@ -100,7 +100,7 @@ async fn only_a_fixed_address_stays_on_a_demoted_server() {
 
 #[tokio::test]
 async fn dead_sentinels_only_degrade_while_a_connection_is_open() {
-    let mut set = SentinelSet::start().await;
+    let mut set = SentinelSet::start(Vec::new).await;
     let checks = sources(&set).map(expect_primary);
     wait_until_healthy(&checks).await;
 

@@ -9,10 +9,10 @@ use redis::cluster::ClusterClientBuilder;
 use redis::sentinel::{SentinelClient, SentinelServerType};
 
 use crate::availability::run;
-use crate::{command, connection, execute, program, start, start_replica, url};
+use crate::{command, connection, execute, program, url};
 
 /// The name under which the sentinel knows its primary.
-const SERVICE: &str = "cache";
+pub(crate) const SERVICE: &str = "cache";
 
 /// Waits until the response of `server` to `command` contains `words`.
 pub(crate) async fn wait_for(server: &Server, command: &str, words: &str) {
@@ -39,11 +39,12 @@ pub(crate) struct SentinelSet {
 }
 
 impl SentinelSet {
-    /// Starts the servers. The sentinel waits 30 s before a failover, so that a busy machine causes
-    /// none.
-    pub(crate) async fn start() -> Self {
-        let primary = start(&[]);
-        let replica = start_replica(&primary);
+    /// Starts data servers that also have `arguments`. The sentinel waits 30 s before a failover,
+    /// so that a busy machine causes none.
+    pub(crate) async fn start(arguments: impl Fn() -> Vec<String>) -> Self {
+        let primary = start_with(arguments());
+        let replica = start_with(arguments());
+        run(&replica, &format!("REPLICAOF 127.0.0.1 {}", primary.port)).await;
         // The sentinel looks for replicas when it starts, and then only every 10 s.
         wait_for(&replica, "INFO replication", "master_link_status:up").await;
 
@@ -75,6 +76,14 @@ impl SentinelSet {
             deadpool_redis::sentinel::SentinelServerType::Master,
         )
     }
+}
+
+fn start_with(arguments: Vec<String>) -> Server {
+    Server::start(move |directory, port| {
+        let mut command = command(directory, port, &[]);
+        command.args(&arguments);
+        command
+    })
 }
 
 /// Starts a sentinel that monitors the server at the `primary` port.
@@ -127,8 +136,8 @@ impl Cluster {
     }
 
     /// Adds a replica of the node at the index `primary`, and waits until it could take over.
-    pub(crate) async fn add_replica(&mut self, primary: usize) {
-        self.add_node(Vec::new()).await;
+    pub(crate) async fn add_replica(&mut self, primary: usize, arguments: Vec<String>) {
+        self.add_node(arguments).await;
         let primary = self.nodes.get(primary).unwrap();
         let replica = self.nodes.last().unwrap();
         let id: String = execute(&mut connection(primary).await, "CLUSTER MYID").await;

@@ -1,5 +1,7 @@
 //! Readiness agrees with what the requests of a service experience.
 
+mod replicated;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -16,17 +18,21 @@ use redis::aio::{
 use redis::{AsyncConnectionConfig, InfoDict, RedisError};
 use tokio::time::sleep;
 
-use crate::{command, connection, execute};
+use self::replicated::{ClusterClient, SentinelPool};
+use crate::{command, connection, connection_to, execute};
 
 /// The client's default timeouts are shorter than a round trip of the slow path.
 const SLOW_TIMEOUT: Option<Duration> = Some(Duration::from_secs(5));
 const MIB: usize = 1 << 20;
 
-fn subjects() -> [Subject; 3] {
+fn subjects() -> [Subject; 6] {
     [
         Subject::of::<Manager>(),
         Subject::of::<Deadpool>(),
         Subject::of::<WithDedicatedCheck<Deadpool>>(),
+        Subject::of::<SentinelPool>(),
+        Subject::of::<WithDedicatedCheck<SentinelPool>>(),
+        Subject::of::<ClusterClient>(),
     ]
 }
 
@@ -49,15 +55,20 @@ fn readiness_agrees_with_requests_through_deadpool() {
 struct Redis {
     server: Server,
     replica: Option<Server>,
-    /// A connection of the default user. The service is `app`.
-    admin: MultiplexedConnection,
+    admin: Admin,
+}
+
+/// The arguments that give a server the service's user, `app`.
+fn service_user() -> Vec<String> {
+    let rules = format!("--user app on >{PASSWORD} ~* +@all");
+    rules.split(' ').map(String::from).collect()
 }
 
 fn start_server() -> Server {
     Server::start(|directory, port| {
-        let password = format!(">{PASSWORD}");
-        let user = ["--user", "app", "on", &password, "~*", "+@all"];
-        command(directory, port, &user)
+        let mut command = command(directory, port, &[]);
+        command.args(service_user());
+        command
     })
 }
 
@@ -65,63 +76,51 @@ fn url(port: u16) -> String {
     format!("redis://app:{PASSWORD}@127.0.0.1:{port}")
 }
 
-impl Redis {
-    async fn run(&mut self, words: &str) {
-        execute(&mut self.admin, words).await
+/// Causes the events that happen within one server, as its default user.
+struct Admin {
+    connection: MultiplexedConnection,
+    port: u16,
+    /// A key that the server may store.
+    key: &'static str,
+}
+
+impl Admin {
+    async fn connect(server: &Server, key: &'static str) -> Self {
+        Self {
+            connection: connection(server).await,
+            port: server.port,
+            key,
+        }
     }
 
-    async fn store_old_data(&mut self, bytes: usize) {
-        self.run(&format!("SETRANGE old {bytes} x")).await;
+    async fn run(&mut self, words: &str) {
+        let () = execute(&mut self.connection, words).await;
     }
 
     /// Sets `maxmemory` so that this much of it is free.
     async fn leave_room(&mut self, bytes: usize) {
-        let info: InfoDict = execute(&mut self.admin, "INFO memory").await;
-        let limit = info.get::<usize>("used_memory").unwrap() + bytes;
+        let info: InfoDict = execute(&mut self.connection, "INFO memory").await;
+        let exempt: usize = info.get("mem_not_counted_for_evict").unwrap();
+        let limit = info.get::<usize>("used_memory").unwrap() - exempt + bytes;
         self.run(&format!("CONFIG SET maxmemory {limit}")).await;
     }
 
     async fn send_oversized_value(&self) {
-        let mut other = connection(&self.server).await;
+        let mut other = connection_to(self.port).await;
         let mut set = redis::cmd("SET");
-        set.arg("report").arg(vec![0_u8; 12 * MIB]);
+        set.arg(self.key).arg(vec![0_u8; 12 * MIB]);
         let error = set.exec_async(&mut other).await.unwrap_err();
         assert_eq!(error.code(), Some("OOM"));
     }
-}
 
-impl Backend for Redis {
-    const KIND: ServerKind = ServerKind::Redis;
-
-    type Check = RedisCheck;
-
-    async fn start(cell: Cell) -> Self {
-        let server = start_server();
-        let mut backend = Self {
-            admin: connection(&server).await,
-            server,
-            replica: None,
+    /// Stores the data that `event` needs.
+    async fn prepare(&mut self, event: Event) {
+        let bytes = match event {
+            Event::FullMemory | Event::FullVolatileMemory => 40 * MIB,
+            Event::OversizedValue => 90 * MIB,
+            _ => return,
         };
-
-        match cell.event {
-            Event::FullMemory | Event::FullVolatileMemory => backend.store_old_data(40 * MIB).await,
-            Event::OversizedValue => backend.store_old_data(90 * MIB).await,
-            Event::Failover => {
-                let replica = backend.replica.insert(start_server());
-                let follow = format!("REPLICAOF 127.0.0.1 {}", backend.server.port);
-                let () = execute(&mut connection(replica).await, &follow).await;
-            }
-            _ => {}
-        }
-        backend
-    }
-
-    fn port(&self) -> u16 {
-        self.server.port
-    }
-
-    fn servers(&mut self) -> &mut [Server] {
-        std::slice::from_mut(&mut self.server)
+        self.run(&format!("SETRANGE {} {bytes} x", self.key)).await;
     }
 
     async fn begin(&mut self, event: Event) {
@@ -141,8 +140,6 @@ impl Backend for Redis {
                 self.leave_room(8 * MIB).await;
                 self.send_oversized_value().await;
             }
-            // This kills the primary.
-            Event::Failover => self.server = self.replica.take().unwrap(),
             _ => {}
         }
     }
@@ -153,11 +150,55 @@ impl Backend for Redis {
             Event::ConnectionLimit | Event::Lockout => self.run("CONFIG SET maxclients 100").await,
             Event::FullMemory | Event::FullVolatileMemory => self.leave_room(1_024 * MIB).await,
             Event::OversizedValue => self.send_oversized_value().await,
-            Event::Failover => {
-                self.admin = connection(&self.server).await;
-                self.run("REPLICAOF NO ONE").await;
-            }
             _ => {}
+        }
+    }
+}
+
+impl Backend for Redis {
+    const KIND: ServerKind = ServerKind::Redis;
+
+    type Check = RedisCheck;
+
+    async fn start(cell: Cell) -> Self {
+        let server = start_server();
+        let mut backend = Self {
+            admin: Admin::connect(&server, "old").await,
+            server,
+            replica: None,
+        };
+
+        backend.admin.prepare(cell.event).await;
+        if cell.event == Event::Failover {
+            let replica = backend.replica.insert(start_server());
+            let follow = format!("REPLICAOF 127.0.0.1 {}", backend.server.port);
+            let () = execute(&mut connection(replica).await, &follow).await;
+        }
+        backend
+    }
+
+    fn port(&self) -> u16 {
+        self.server.port
+    }
+
+    fn servers(&mut self) -> &mut [Server] {
+        std::slice::from_mut(&mut self.server)
+    }
+
+    async fn begin(&mut self, event: Event) {
+        match event {
+            // This kills the primary.
+            Event::Failover => self.server = self.replica.take().unwrap(),
+            _ => self.admin.begin(event).await,
+        }
+    }
+
+    async fn end(&mut self, event: Event) {
+        match event {
+            Event::Failover => {
+                let () = execute(&mut connection(&self.server).await, "REPLICAOF NO ONE").await;
+            }
+            _ => self.admin.end(event).await,
         }
     }
 
@@ -184,7 +225,10 @@ async fn store_order(
     work: Duration,
 ) -> Result<(), Failure> {
     static ORDERS: AtomicU64 = AtomicU64::new(0);
-    let key = format!("order:{}", ORDERS.fetch_add(1, Ordering::Relaxed));
+    let order = ORDERS.fetch_add(1, Ordering::Relaxed);
+    // In a cluster, the braces put both keys into one slot.
+    let session = format!("{{{}}}", order % 16);
+    let key = format!("{session}:order:{order}");
     let size = match event {
         Event::FullMemory | Event::FullVolatileMemory => MIB / 4,
         _ => 100,
@@ -192,7 +236,7 @@ async fn store_order(
 
     sleep(work).await;
     let mut writes = redis::pipe();
-    writes.set(key, vec![0_u8; size]).set_ex("session", 1, 60);
+    writes.set(key, vec![0_u8; size]).set_ex(session, 1, 60);
     let result = writes.exec_async(connection).await;
     result.map_err(|error| failure(&error))
 }

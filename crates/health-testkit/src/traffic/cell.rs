@@ -37,6 +37,17 @@ pub enum ServerKind {
     Postgres,
     Mysql,
     Redis,
+    /// A Redis primary and its replica, which clients find through a sentinel.
+    Sentinel,
+    /// A Redis Cluster of three shards.
+    Cluster,
+}
+
+impl ServerKind {
+    /// Whether the servers tell clients their addresses, so that no link can stand between them.
+    pub(super) fn announces_addresses(self) -> bool {
+        matches!(self, Self::Sentinel | Self::Cluster)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

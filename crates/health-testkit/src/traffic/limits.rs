@@ -1,6 +1,6 @@
 //! The times that the documents promise, and the cells that cannot be right. Pure.
 
-use super::cell::{Cell, Event, Load, Path};
+use super::cell::{Cell, Event, Load, Path, ServerKind};
 use super::clock::Clock;
 use super::oracle::{Limits, Rule};
 
@@ -37,6 +37,8 @@ pub(super) fn limits(cell: Cell, clock: Clock) -> Limits {
 fn documented_time(cell: Cell) -> f64 {
     let is_overloaded = cell.load.exceeds_capacity();
     let time = match cell.event {
+        // The client of a cluster retries a refused connection without reporting it.
+        Event::Kill if cell.client.server == ServerKind::Cluster => HANG,
         Event::Kill | Event::Failover if is_overloaded => REFUSAL + TIMEOUT,
         Event::Kill | Event::Failover => REFUSAL,
         // The errors must rise in two runs.

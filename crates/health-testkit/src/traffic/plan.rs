@@ -44,7 +44,8 @@ const COMBINATIONS: [(Path, Load, Event); 12] = [
 fn makes_sense(cell: Cell) -> bool {
     let Profile { server, kind, .. } = cell.client;
     let is_path_possible = match cell.path {
-        Path::Direct | Path::Slow => true,
+        Path::Direct => true,
+        Path::Slow => !server.announces_addresses(),
         Path::PgBouncer => server == ServerKind::Postgres,
     };
     let is_load_possible = match cell.load {
@@ -56,13 +57,12 @@ fn makes_sense(cell: Cell) -> bool {
     let is_event_possible = match cell.event {
         Event::TableLock => matches!(server, ServerKind::Postgres | ServerKind::Mysql),
         Event::FullMemory | Event::FullVolatileMemory | Event::OversizedValue => {
-            server == ServerKind::Redis
+            !matches!(server, ServerKind::Postgres | ServerKind::Mysql)
         }
-        Event::Leak
-        | Event::Silence
-        | Event::SilenceWithTimeouts
-        | Event::Lockout
-        | Event::NewNode => kind == ClientKind::Pool,
+        Event::Silence | Event::SilenceWithTimeouts => {
+            kind == ClientKind::Pool && !server.announces_addresses()
+        }
+        Event::Leak | Event::Lockout | Event::NewNode => kind == ClientKind::Pool,
         _ => true,
     };
     is_path_possible && is_load_possible && is_event_possible

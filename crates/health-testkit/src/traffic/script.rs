@@ -173,7 +173,8 @@ impl<B: Backend> Environment<B> {
             cell.event,
             Event::BlackHole | Event::Failover | Event::Silence | Event::SilenceWithTimeouts
         );
-        if affects_network || cell.path == Path::Slow {
+        let needs_link = affects_network || cell.path == Path::Slow;
+        if needs_link && !B::KIND.announces_addresses() {
             let delay = clock.seconds(cell.path.delay());
             environment.link = Some(Link::start(environment.port(), delay).await);
         }
