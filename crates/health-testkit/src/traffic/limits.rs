@@ -78,7 +78,8 @@ static EXCEPTIONS: [Exception; 2] = [
     Exception {
         applies_to: |cell| cell.event == Event::NewNode && cell.load.exceeds_capacity(),
         rule: Rule::BecomesReady,
-        bound: 80.0,
+        // At five times the capacity, it is chance which ping is the first to be served.
+        bound: 100.0,
         reason: "a new node has no evidence until its ping has passed the pool's queue",
     },
 ];

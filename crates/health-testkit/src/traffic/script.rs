@@ -147,6 +147,8 @@ pub(super) fn duration(cell: Cell, clock: Clock) -> f64 {
         // This outlasts the progress timeout, and the minute after which a dedicated connection
         // logs in again.
         Event::None | Event::ChangedPassword | Event::ConnectionLimit | Event::NewNode => 80.0,
+        // The oracle requires nothing in the last 10 s of an outage.
+        _ if clock == Clock::Scaled => limits(cell, clock).failure + 12.0,
         _ => limits(cell, clock).failure + 20.0,
     }
 }
