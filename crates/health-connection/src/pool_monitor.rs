@@ -325,13 +325,25 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
             continue;
         }
 
-        let (pings, limit) = match full.finding {
-            Finding::Queued => (&mut in_pooler, 1),
-            _ => (&mut in_pool, MAX_PINGS),
+        while in_pool
+            .try_join_next()
+            .or_else(|| in_pooler.try_join_next())
+            .is_some()
+        {}
+        let ping = |finding| {
+            ping(
+                Arc::clone(&pool),
+                sender.clone(),
+                FullPool { finding, ..full },
+            )
         };
-        while pings.try_join_next().is_some() {}
-        if pings.len() < limit {
-            pings.spawn(ping(Arc::clone(&pool), sender.clone(), full));
+        match full.finding {
+            Finding::Queued if in_pooler.is_empty() => _ = in_pooler.spawn(ping(Finding::Queued)),
+            _ if in_pool.len() >= MAX_PINGS => {}
+            // If the pool was already full, its pings continue as in an outage.
+            Finding::Queued if in_pool.is_empty() => {}
+            Finding::Queued => _ = in_pool.spawn(ping(Finding::PoolFull)),
+            finding => _ = in_pool.spawn(ping(finding)),
         }
         // Without jitter, the pings could always miss the moments at which a periodic load frees
         // its connections.
@@ -642,6 +654,22 @@ mod tests {
             }
             assert_eq!(pool.0.pings.load(Relaxed), pings, "{queue} s");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_pings_of_a_full_pool_continue_behind_the_queue_of_a_pooler() {
+        let (monitor, pool) = monitor(Duration::from_secs(30));
+        succeed(&monitor).await;
+        fail(&monitor, FULL).await;
+        sleep(RUN).await;
+
+        let queued = (ServerError::new(FULL), Finding::Queued);
+        monitor.state.send_modify(|state| {
+            state.record_failure(queued, RUN, clock::now());
+        });
+        pool.pings.store(0, Relaxed);
+        sleep(MINUTE / 2).await;
+        assert!(pool.pings.load(Relaxed) >= 20);
     }
 
     #[tokio::test(start_paused = true)]

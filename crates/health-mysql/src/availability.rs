@@ -53,6 +53,11 @@ impl Variables {
         Ok(variables)
     }
 
+    /// Whether the server has refused the query.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     fn add(&mut self, rows: &[TextRow]) {
         for row in rows {
             // MySQL 8.0.26 renamed the variables of semi-synchronous replication.

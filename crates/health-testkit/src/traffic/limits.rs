@@ -63,7 +63,7 @@ pub(super) struct Exception {
     pub(super) reason: &'static str,
 }
 
-static EXCEPTIONS: [Exception; 2] = [
+static EXCEPTIONS: [Exception; 3] = [
     Exception {
         applies_to: |cell| {
             cell.event == Event::ChangedPassword
@@ -81,6 +81,12 @@ static EXCEPTIONS: [Exception; 2] = [
         // At five times the capacity, it is chance which ping is the first to be served.
         bound: 100.0,
         reason: "a new node has no evidence until its ping has passed the pool's queue",
+    },
+    Exception {
+        applies_to: |cell| cell.event == Event::FullMemory && cell.load.exceeds_capacity(),
+        rule: Rule::BecomesUnready,
+        bound: 30.0,
+        reason: "an overloaded pool has no connection on which a run could read the server's state",
     },
 ];
 
