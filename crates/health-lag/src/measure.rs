@@ -1,5 +1,6 @@
 //! Turns the positions of leaders and followers into a lag.
 
+pub(crate) mod guarantee;
 pub(crate) mod leader_query;
 pub(crate) mod polling;
 pub(crate) mod position;

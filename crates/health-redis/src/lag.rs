@@ -526,7 +526,7 @@ mod tests {
             let replica = ReplicaState::read(&replica).unwrap();
             assert_eq!(brief(&replica.sample(None)), alone);
             if let Ok(sample) = replica.sample(None) {
-                assert_eq!((sample.unproven, sample.stopped), (true, link != up));
+                assert_eq!((sample.is_unproven(), sample.stopped), (true, link != up));
             }
 
             let primary = StreamPosition {

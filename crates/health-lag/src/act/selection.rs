@@ -107,8 +107,9 @@ impl Selection {
             let Some(Snapshot { status, .. }) = follower.snapshot() else {
                 continue;
             };
-            UnprovableLag::check_bound(&status)?;
-            UnprovableLag::check_data(&status)?;
+            if let Err(reason) = status.guarantee.for_routing() {
+                return Err(UnprovableLag::new(&status, reason));
+            }
             if status.lag_at_most.is_some_and(|bound| bound <= limit) {
                 within.push(follower);
             }

@@ -7,7 +7,7 @@ use health_core::integration::debug_as_sentence;
 use health_core::model::Lifecycle;
 use tokio::time::timeout;
 
-use crate::measure::sample::Evidence;
+use crate::measure::guarantee::Unprovable;
 use crate::monitor::shared::Shared;
 use crate::monitor::status::FollowerStatus;
 
@@ -78,29 +78,22 @@ pub struct UnprovableLag {
 }
 
 impl UnprovableLag {
-    /// Fails if the source reports only a lower bound of the lag.
-    pub(crate) fn check_bound(status: &FollowerStatus) -> Result<(), Self> {
-        if status.evidence != Some(Evidence::Unprovable) {
-            return Ok(());
-        }
-        Err(Self {
+    pub(crate) fn new(status: &FollowerStatus, reason: Unprovable) -> Self {
+        let reason = match reason {
+            Unprovable::LowerBound => {
+                "; use a source that reads the primary and the applied position, \
+                 or exclude the follower"
+            }
+            Unprovable::Log => {
+                ", only that the log is confirmed; name its database with \
+                 `PostgresSlots::subscriber`, or else exclude the follower from reads and \
+                 wait with `wait_for_confirmed`"
+            }
+        };
+        Self {
             follower: Arc::clone(&status.follower),
-            reason: "; use a source that reads the primary and the applied position, \
-                     or exclude the follower",
-        })
-    }
-
-    /// Fails if the source proves only that the log is confirmed.
-    pub(crate) fn check_data(status: &FollowerStatus) -> Result<(), Self> {
-        if !status.is_log_only {
-            return Ok(());
+            reason,
         }
-        Err(Self {
-            follower: Arc::clone(&status.follower),
-            reason: ", only that the log is confirmed; name its database with \
-                     `PostgresSlots::subscriber`, or else exclude the follower from reads and \
-                     wait with `wait_for_confirmed`",
-        })
     }
 }
 

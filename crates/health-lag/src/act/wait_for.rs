@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::act::wait::{FASTEST_POLL, UnprovableLag, WaitError, wait_until};
 use crate::alert::level::Condition;
 use crate::clock;
-use crate::measure::sample::Evidence;
+use crate::measure::guarantee::Waitable;
 use crate::monitor::follower::{Follower, Snapshot};
 use crate::monitor::status::FollowerStatus;
 
@@ -226,9 +226,11 @@ impl Follower {
     ) -> Result<Option<String>, WaitError> {
         let snapshot = self.read_current(Self::snapshot);
         let Snapshot { status, last } = snapshot.ok_or_else(|| self.absence())?;
-        if goal == Goal::Readable {
-            UnprovableLag::check_data(&status)?;
-        }
+        let waitable = match goal {
+            Goal::Readable => status.guarantee.for_reading(),
+            Goal::Confirmed => Ok(Some(status.guarantee.confirmed())),
+        };
+        let waitable = waitable.map_err(|reason| UnprovableLag::new(&status, reason))?;
         let name = self.name();
         let report_interval = last.map_or_default(|last| last.report_interval);
         let patience = timeout.max(report_interval.saturating_add(GRACE));
@@ -236,18 +238,20 @@ impl Follower {
         // A follower that does not respond may restart at an earlier position. One that is ahead
         // has diverged.
         let is_trusted = status.source_error.is_none()
-            && (goal == Goal::Confirmed || status.evidence != Some(Evidence::Copying))
             && !status.has(Condition::NoData)
             && !status.has(Condition::FollowerAhead);
-        let Some(last) = last.filter(|_| is_trusted) else {
+        let Some((last, waitable)) = last.zip(waitable).filter(|_| is_trusted) else {
             return wait_if_available(&status, patience, status.to_string());
         };
-        let Some(visible) = last.visible else {
+        let (visible, default_read_at) = match waitable {
+            Waitable::Applied => (last.applied, None),
+            Waitable::UpTo(visible) => (visible, None),
+            Waitable::ReadEarlier(visible) => (visible, Some(began)),
             // The position of a stopped follower may become known again.
-            if status.stopped {
+            Waitable::Never if status.stopped => {
                 return wait_if_available(&status, patience, status.to_string());
             }
-            return Err(WaitError::NoPositions(status.follower));
+            Waitable::Never => return Err(WaitError::NoPositions(status.follower)),
         };
 
         let wanted = *position.epoch.get_or_insert(last.epoch);
@@ -260,7 +264,7 @@ impl Follower {
 
         let wanted = position.offset;
         if visible >= wanted {
-            let read_at = position.read_at.or(last.reuses_positions.then_some(began));
+            let read_at = position.read_at.or(default_read_at);
             let read_at = read_at.and_then(|at| at.checked_duration_since(self.shared.origin));
             let is_outdated = last.started < read_at;
             return Ok(is_outdated.then(|| format!("{name} has not been polled since the write")));

@@ -199,17 +199,16 @@ fn weigh_evidence(by_positions: Lag, sample: &Sample) -> (Lag, Evidence) {
         Lag::AtLeast(bound) => Lag::AtLeast(bound.max(sample.min_age)),
         known => known,
     };
-    match (by_positions, sample.reported_lag) {
-        (lag, reported) if sample.unproven => {
-            let bound = lag.duration().max(reported.unwrap_or_default());
-            (Lag::AtLeast(bound), Evidence::Unprovable)
+    let bound = by_positions.duration();
+    let reported = sample.reported_lag.unwrap_or_default();
+    match (sample.guarantee.for_alerts(), by_positions) {
+        (Some(Evidence::Unprovable), _) => {
+            (Lag::AtLeast(bound.max(reported)), Evidence::Unprovable)
         }
-        (lag, _) if sample.copying => (Lag::AtLeast(lag.duration()), Evidence::Copying),
-        (Lag::Exact(_) | Lag::Estimated(_), _) => (by_positions, Evidence::Leader),
-        (Lag::AtLeast(bound), Some(reported)) if reported > bound => {
-            (Lag::AtLeast(reported), Evidence::Reported)
-        }
-        (Lag::AtLeast(_), _) => (by_positions, Evidence::Incomplete),
+        (Some(evidence), _) => (Lag::AtLeast(bound), evidence),
+        (None, Lag::Exact(_) | Lag::Estimated(_)) => (by_positions, Evidence::Leader),
+        (None, _) if reported > bound => (Lag::AtLeast(reported), Evidence::Reported),
+        (None, _) => (by_positions, Evidence::Incomplete),
     }
 }
 

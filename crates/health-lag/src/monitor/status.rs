@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::alert::level::{Condition, Conditions, Level};
 use crate::alert::stops::StopState;
 use crate::convert::{optional_seconds, seconds};
+use crate::measure::guarantee::Guarantee;
 use crate::measure::sample::{Evidence, Lag};
 use crate::monitor::tracker::FollowerTracker;
 use crate::policy::LagPolicy;
@@ -122,9 +123,9 @@ pub struct FollowerStatus {
     /// The proven upper bound of the age of the log that is not confirmed.
     #[serde(skip)]
     pub(crate) log_lag_at_most: Option<Duration>,
-    /// Whether the follower may lack data although it has confirmed the log.
+    /// What the last sample proves; nothing before the first one.
     #[serde(skip)]
-    pub(crate) is_log_only: bool,
+    pub(crate) guarantee: Guarantee,
     #[serde(skip)]
     pub(crate) critical_backlog: Option<u64>,
     #[serde(skip)]
@@ -200,7 +201,7 @@ impl FollowerStatus {
             catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
             samples: tracker.samples,
             log_lag_at_most: None,
-            is_log_only: last.is_some_and(|last| last.is_log_only),
+            guarantee: last.map_or(Guarantee::Nothing, |last| last.guarantee),
             critical_backlog,
             is_stuck: tracker.state.is_stuck,
             is_draining: tracker.trend().is_some_and(Trend::is_draining),
@@ -216,9 +217,12 @@ impl FollowerStatus {
         let proof = last.and_then(|last| last.at_most);
         if let Some(bound) = proof.filter(|_| status.is_proven()) {
             let bound = bound.max(status.lag_duration().unwrap_or_default());
-            let bound = bound.saturating_add(status.silence);
-            status.log_lag_at_most = (bound < Duration::MAX).then_some(bound);
-            status.lag_at_most = status.log_lag_at_most.filter(|_| !status.is_log_only);
+            let at_most = |possible_lag: Duration| {
+                let bound = bound.max(possible_lag).saturating_add(status.silence);
+                (bound < Duration::MAX).then_some(bound)
+            };
+            status.log_lag_at_most = status.guarantee.for_throttle().ok().and_then(at_most);
+            status.lag_at_most = status.guarantee.for_routing().ok().and_then(at_most);
         }
         status
     }

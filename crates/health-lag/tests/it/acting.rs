@@ -6,8 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_core::{CheckStatus, Health};
 use health_lag::{
-    Expected, FollowerReading, LagMonitor, LagSource, Polling, Position, Readings, Sample,
-    Selection, SourceError, Throttle, WaitError,
+    Expected, FollowerReading, Guarantee, LagMonitor, LagSource, Polling, Position, Readings,
+    Sample, Selection, SourceError, Throttle, WaitError, Waitable,
 };
 use health_testkit::log::Log;
 use tokio::time::{Instant, sleep, timeout};
@@ -67,6 +67,10 @@ impl LagSource for Source {
 
 fn idle() -> Sample {
     Sample::new(100, 100)
+}
+
+fn data(waitable: Waitable) -> Sample {
+    idle().guarantee(Guarantee::Data(waitable, Duration::ZERO))
 }
 
 /// A node that has polled the idle followers `a` and `b` of `db`.
@@ -249,7 +253,10 @@ async fn a_position_that_needs_a_new_sample_waits_for_one_fast_poll() {
     }
 
     // A doubt may end, so the call waits instead of failing.
-    source.set(&[("a", idle().contiguous(0).unproven(true)), ("b", idle())]);
+    source.set(&[
+        ("a", idle().guarantee(Guarantee::Nothing).unproven(true)),
+        ("b", idle()),
+    ]);
     sleep(fast_poll).await;
     assert_timeout(follower.wait_for(read_now(), MOMENT).await, "0 of 100");
     source.set(&[("a", idle()), ("b", idle())]);
@@ -258,7 +265,7 @@ async fn a_position_that_needs_a_new_sample_waits_for_one_fast_poll() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stored_position_needs_a_new_sample_only_if_the_leader_reuses_positions() {
-    for (sample, polls) in [(idle(), 0), (idle().reuses_positions(), 1)] {
+    for (sample, polls) in [(idle(), 0), (data(Waitable::ReadEarlier(100)), 1)] {
         let (_health, monitor, source, polling) = polled().await;
         source.set(&[("a", sample), ("b", idle())]);
         sleep(Duration::from_millis(2_500)).await;
@@ -370,14 +377,19 @@ async fn the_throttle_backs_off_while_no_batch_ends() {
 #[tokio::test(start_paused = true)]
 async fn positions_that_may_hide_missing_data_admit_no_read_and_raise_no_alarm() {
     for (sample, readable, has_write, status) in [
-        (idle().copying(true), "b", false, CheckStatus::Degraded),
+        (
+            idle().guarantee(Guarantee::Copying(Waitable::Applied)),
+            "b",
+            false,
+            CheckStatus::Degraded,
+        ),
         (
             idle().possible_lag(secs(5)),
             "b",
             true,
             CheckStatus::Healthy,
         ),
-        (idle().contiguous(99), "ab", false, CheckStatus::Healthy),
+        (data(Waitable::UpTo(99)), "ab", false, CheckStatus::Healthy),
     ] {
         let (health, monitor, source, _) = polled().await;
         source.set(&[("a", sample), ("b", idle())]);
@@ -393,7 +405,7 @@ async fn positions_that_may_hide_missing_data_admit_no_read_and_raise_no_alarm()
 #[tokio::test(start_paused = true)]
 async fn a_confirmed_log_serves_the_throttle_but_no_read() {
     let (health, monitor, source, _) = polled().await;
-    source.set(&[("a", idle().log_only(true)), ("b", idle())]);
+    source.set(&[("a", idle().guarantee(Guarantee::Log)), ("b", idle())]);
     sleep(secs(60)).await;
     let follower = monitor.follower("a").unwrap();
     assert_eq!(follower.status().unwrap().explain(), "log confirmed");

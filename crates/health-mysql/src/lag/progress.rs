@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use health_lag::Sample;
+use health_lag::{Guarantee, Sample, Waitable};
 
 use super::gtid_set::GtidSet;
 use super::transactions::Transactions;
@@ -44,13 +44,13 @@ impl Progress {
             .map(|received| received.union(applied).count_in(leader));
         let sample = Sample::new(leader.count(), applied.count_in(oldest)).received(received);
         if replica.are_proven {
-            return sample.contiguous(self.complete.count());
+            let waitable = Waitable::ReadEarlier(self.complete.count());
+            return sample.guarantee(Guarantee::Data(waitable, Duration::ZERO));
         }
 
-        // What the replica lacks is still evidence for an alert, but no read may rely on the rest.
+        // What the replica lacks is evidence for an alert, but it never counts as caught up.
         sample
-            .contiguous(0)
-            .possible_lag(Duration::MAX)
+            .guarantee(Guarantee::Nothing)
             .unproven(sample.behind() == 0)
     }
 
@@ -114,7 +114,8 @@ mod tests {
                 are_proven: true,
             };
             let sample = progress.sample(&set(leader), &replica);
-            assert_eq!(sample.contiguous, Some(expected), "{applied}");
+            let expected = Guarantee::Data(Waitable::ReadEarlier(expected), Duration::ZERO);
+            assert_eq!(sample.guarantee, expected, "{applied}");
         }
     }
 }

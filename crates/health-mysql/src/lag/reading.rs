@@ -16,7 +16,7 @@ pub(super) fn reading(
 ) -> FollowerReading {
     let sample = sample.map(|sample| {
         sample
-            .unproven(sample.unproven || upstream.is_some())
+            .unproven(sample.is_unproven() || upstream.is_some())
             .stopped(!(channel.runs() && upstream.is_none_or(Channel::runs)))
     });
     let mut reading = FollowerReading::new(name, sample)

@@ -8,7 +8,9 @@ use health_checks::InvalidSettings;
 use health_core::BoxError;
 use health_core::integration::lock;
 use health_core::integration::text::trim;
-use health_lag::{Expected, LagSource, Readings, Sample, SourceError, query_leader};
+use health_lag::{
+    Expected, Guarantee, LagSource, Readings, Sample, SourceError, Waitable, query_leader,
+};
 
 use super::heartbeat_table::HeartbeatTable;
 use super::primary::Primary;
@@ -162,8 +164,7 @@ impl MysqlReplica {
         Ok(progress
             .sample(leader, &found)
             .epoch(channel.primary_id)
-            .waitable(false)
-            .unproven(true))
+            .guarantee(Guarantee::LowerBound(Waitable::Never)))
     }
 
     /// Also returns why the GTIDs give only a lower bound, if the servers have any.
@@ -204,9 +205,9 @@ impl MysqlReplica {
         let remark = if may_have_skipped {
             Some(SKIPPED)
         } else {
-            sample.unproven.then_some(DOUBTFUL)
+            sample.is_unproven().then_some(DOUBTFUL)
         };
-        Ok((sample.epoch(primary.id).reuses_positions(), remark))
+        Ok((sample.epoch(primary.id), remark))
     }
 
     /// The lag that the servers report, as far as it is plausible.
@@ -258,7 +259,7 @@ impl LagSource for MysqlReplica {
                 let upstream = primary
                     .upstream(&replica)
                     .filter(|_| !self.is_multi_primary);
-                if upstream.is_none() && !sample.unproven {
+                if upstream.is_none() && !sample.is_unproven() {
                     readings = readings.leader(sample.leader, sample.epoch);
                 }
                 (sample, upstream.cloned())
@@ -267,7 +268,7 @@ impl LagSource for MysqlReplica {
         };
 
         let mut reported = self.reported_lag(channel, upstream.as_ref());
-        if !sample.unproven && upstream.is_none() {
+        if !sample.is_unproven() && upstream.is_none() {
             // The value counts only for a lag from before the first poll, which has no history.
             reported = channel.seconds_behind.map(Duration::from_secs);
         }
@@ -288,8 +289,7 @@ impl LagSource for MysqlReplica {
 fn sample_without_positions(channel: &Channel) -> Sample {
     Sample::new(0, 0)
         .epoch(channel.primary_id)
-        .waitable(false)
-        .unproven(true)
+        .guarantee(Guarantee::LowerBound(Waitable::Never))
 }
 
 fn check_follows(channel: &Channel, primary: &Server) -> Result<(), SourceError> {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use health_core::Health;
-use health_lag::{LagMonitor, Position, Sample, WaitError};
+use health_lag::{Guarantee, LagMonitor, Position, Sample, WaitError, Waitable};
 use health_mysql::lag::{MysqlReplica, write_position};
 use health_mysql::{ConnectionSource, Query};
 use health_testkit::harness::WAIT_LIMIT;
@@ -71,7 +71,8 @@ async fn assert_lacks(replica: &Server, primary: &Server, written: Position) {
 }
 
 async fn assert_caught_up(source: &Polled) {
-    let is_proven = |sample: &Sample| sample.behind() == 0 && !sample.unproven && !sample.stopped;
+    let is_proven =
+        |sample: &Sample| sample.behind() == 0 && !sample.is_unproven() && !sample.stopped;
     source.sample("a proof", is_proven).await;
 }
 
@@ -79,7 +80,7 @@ async fn assert_caught_up(source: &Polled) {
 async fn assert_remembers_reset(source: &Polled) {
     let is_level = |sample: &Sample| sample.behind() == 0 && !sample.stopped;
     let sample = source.sample("equal positions", is_level).await;
-    assert_eq!((sample.unproven, sample.contiguous), (true, Some(0)));
+    assert_eq!(sample.guarantee, Guarantee::LowerBound(Waitable::UpTo(0)));
     source.remarked("was reset").await;
 }
 
@@ -185,7 +186,7 @@ async fn on_mariadb_a_failover_is_proven_unless_the_successor_was_reset() {
     is_idle(&replica).await;
     assert_lacks(&replica, &first, skipped).await;
     let source = by_gtid(&replica, &first);
-    assert!(source.remarked("do not prove").await.unproven);
+    assert!(source.remarked("do not prove").await.is_unproven());
 
     // The new numbers pass the old ones.
     let gate = close_gate(&replica).await;
@@ -414,7 +415,8 @@ async fn a_heartbeat_does_not_prove_a_replica_that_skips_writes_after_a_reset() 
     let (primary, replica) = pair().await;
     write(&primary, 20).await;
     let source = Polled::new("r", heartbeat(&replica, &primary).enable_writes());
-    let is_proven = |sample: &Sample| sample.behind() == 0 && !sample.unproven && !sample.stopped;
+    let is_proven =
+        |sample: &Sample| sample.behind() == 0 && !sample.is_unproven() && !sample.stopped;
     source.sample("a proof", is_proven).await;
 
     on(&replica, "STOP REPLICA").await;
@@ -424,7 +426,7 @@ async fn a_heartbeat_does_not_prove_a_replica_that_skips_writes_after_a_reset() 
     on(&replica, "START REPLICA").await;
     let is_level = |sample: &Sample| sample.behind() == 0 && !sample.stopped;
     let sample = source.sample("a new heartbeat", is_level).await;
-    assert!(sample.unproven, "{sample:?}");
+    assert!(sample.is_unproven(), "{sample:?}");
     source.remarked("was reset").await;
 
     on(&replica, "STOP REPLICA; RESET REPLICA ALL").await;
@@ -473,7 +475,7 @@ async fn on_mariadb_a_ring_does_not_hide_a_reset() {
         for source in &sources {
             let is_level = |sample: &Sample| sample.behind() == 0 && !sample.stopped;
             let sample = source.sample("equal positions", is_level).await;
-            assert!(sample.unproven, "{shares_domain}: {sample:?}");
+            assert!(sample.is_unproven(), "{shares_domain}: {sample:?}");
             source.remarked("was reset").await;
         }
     }
@@ -490,7 +492,7 @@ async fn on_mariadb_a_heartbeat_does_not_prove_a_writer_that_follows_by_current_
     source.remarked("current_pos").await;
     let is_level = |sample: &Sample| sample.behind() == 0 && !sample.stopped;
     let sample = source.sample("a new heartbeat", is_level).await;
-    assert!(sample.unproven, "{sample:?}");
+    assert!(sample.is_unproven(), "{sample:?}");
 
     on(&replica, "SET GLOBAL read_only = 1").await;
     assert_caught_up(&source).await;
@@ -517,7 +519,7 @@ async fn on_mariadb_another_channel_in_the_same_domain_is_not_a_reset() {
     let first = source.caught_up().await;
     let is_later = |sample: &Sample| sample.applied > first.leader;
     let sample = source.sample("a new heartbeat", is_later).await;
-    assert!(!sample.unproven, "{sample:?}");
+    assert!(!sample.is_unproven(), "{sample:?}");
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! The lag of a replica: by GTID with its primary and without, and by a heartbeat.
 
-use health_lag::LagSource;
+use health_lag::{Guarantee, LagSource, Waitable};
 use health_mysql::ConnectionSource;
 use health_mysql::lag::{MysqlHeartbeat, MysqlReplica};
 use health_testkit::lag::{HANGS, Pager, Polled, Routed};
@@ -61,7 +61,7 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
     let all = [gtid, alone];
     for (source, unproven) in all.into_iter().zip([false, true]) {
         let sample = source.caught_up().await;
-        assert_eq!((sample.epoch, sample.unproven), (1, unproven));
+        assert_eq!((sample.epoch, sample.is_unproven()), (1, unproven));
     }
     let pool = sqlx(&address("watcher", replica.port), 1);
     Polled::new("r", MysqlReplica::new("r", pool))
@@ -151,7 +151,8 @@ async fn a_server_that_does_not_replicate_this_primary_is_an_error() {
     mysql::replicate_without_gtids(&mut on_replica).await;
     let without_primary = by_gtid_alone(&replica);
     let sample = without_primary.caught_up().await;
-    assert!(sample.unproven && !sample.waitable && sample.reported_lag.is_some());
+    assert_eq!(sample.guarantee, Guarantee::LowerBound(Waitable::Never));
+    assert!(sample.reported_lag.is_some());
     load(&mut on_primary, 10).await;
     by_gtid(&replica, &primary).caught_up().await;
 

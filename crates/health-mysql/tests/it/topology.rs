@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_core::Health;
-use health_lag::{Evidence, LagMonitor, Position};
+use health_lag::{Evidence, Guarantee, LagMonitor, Position, Waitable};
 use health_mysql::lag::{MysqlReplica, write_position};
 use health_testkit::harness::WAIT_LIMIT;
 use health_testkit::lag::Polled;
@@ -38,15 +38,15 @@ async fn only_the_top_of_a_cascade_proves_the_lag() {
     let leaf = server(3);
     follow(&leaf, &middle, "").await;
     let by_top = by_gtid(&leaf, &top);
-    assert!(!by_top.caught_up().await.unproven);
+    assert!(!by_top.caught_up().await.is_unproven());
     let by_middle = by_gtid(&leaf, &middle);
-    assert!(by_middle.caught_up().await.unproven);
+    assert!(by_middle.caught_up().await.is_unproven());
     let declared = MysqlReplica::new("r", root(&leaf)).primary(root(&middle));
     assert!(
         !Polled::new("r", declared.multi_primary())
             .caught_up()
             .await
-            .unproven
+            .is_unproven()
     );
     Polled::new("r", heartbeat(&leaf, &middle).enable_writes())
         .unknown("is itself a replica")
@@ -116,7 +116,8 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
     let written = write_position(root(&second)).await.unwrap();
     let sample = by_gtid(&first, &second).caught_up().await;
     assert_eq!(Position::new(sample.applied, sample.epoch), written);
-    assert!(!by_gtid_alone(&first).caught_up().await.waitable);
+    let alone = by_gtid_alone(&first).caught_up().await;
+    assert_eq!(alone.guarantee, Guarantee::LowerBound(Waitable::Never));
 
     // Two primaries that follow each other are not a cascade, but need distinct domains for a
     // proof.
@@ -127,17 +128,19 @@ async fn an_idle_replica_has_caught_up_after_a_switchover() {
     let ring = by_gtid(&first, &second);
     if !is_mariadb() {
         // MySQL counts the transactions of each server separately.
-        assert!(!ring.caught_up().await.unproven);
+        assert!(!ring.caught_up().await.is_unproven());
         return;
     }
-    assert!(ring.remarked("gtid_domain_id").await.unproven);
+    assert!(ring.remarked("gtid_domain_id").await.is_unproven());
     for change in [
         "SET GLOBAL read_only = 1",
         "SET GLOBAL read_only = 0, GLOBAL gtid_domain_id = 1",
     ] {
         on(&first, change).await;
-        ring.sample("a proof", |sample| !sample.unproven && sample.behind() == 0)
-            .await;
+        ring.sample("a proof", |sample| {
+            !sample.is_unproven() && sample.behind() == 0
+        })
+        .await;
     }
 }
 

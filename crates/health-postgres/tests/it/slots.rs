@@ -8,7 +8,7 @@ mod subscriptions;
 use std::time::Duration;
 
 use health_core::Health;
-use health_lag::{FollowerStatus, LagMonitor, LagOptions};
+use health_lag::{FollowerStatus, Guarantee, LagMonitor, LagOptions, Sample};
 use health_postgres::ConnectionSource;
 use health_postgres::lag::PostgresSlots;
 use health_testkit::harness::{WAIT_LIMIT, eventually, until_async};
@@ -29,6 +29,10 @@ pub(crate) async fn start_with_logical_log() -> Server {
     server.kill();
     server.restart();
     server
+}
+
+fn is_copying(sample: &Sample) -> bool {
+    matches!(sample.guarantee, Guarantee::Copying(_))
 }
 
 /// Limits that no lag of a test reaches.
@@ -228,9 +232,9 @@ async fn a_copy_counts_until_its_last_table_has_arrived() {
     let slots = PostgresSlots::connect(&address, 1).unwrap();
     let slots = slots.subscriber("shop", admin(subscriber.port).await);
     let source = Polled::new("shop", slots);
-    source.sample("the copy", |sample| sample.copying).await;
+    source.sample("the copy", is_copying).await;
     run(&blocker, "ROLLBACK").await;
-    source.sample("its end", |sample| !sample.copying).await;
+    source.sample("its end", |sample| !is_copying(sample)).await;
     let copied = "SELECT FROM pg_subscription_rel WHERE srsubstate = 'r'";
     let copied = on_subscriber.query(copied, &[]).await.unwrap();
     assert_eq!(copied.len(), TABLES);

@@ -59,8 +59,8 @@ async fn a_replica_is_behind_by_what_it_has_not_applied() {
         })
         .await;
     assert_eq!(by_both.caught_up().await.epoch, first.epoch);
-    assert!(!first.unproven && !by_both.caught_up().await.unproven);
-    assert!(by_replica.caught_up().await.unproven);
+    assert!(!first.is_unproven() && !by_both.caught_up().await.is_unproven());
+    assert!(by_replica.caught_up().await.is_unproven());
 
     // A suspended replica stays connected, and acknowledges nothing.
     replica.suspend();

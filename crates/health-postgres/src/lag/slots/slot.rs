@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_lag::{FollowerReading, Sample, SourceError};
+use health_lag::{FollowerReading, Guarantee, Sample, SourceError, Waitable};
 
 use crate::connection::TextRow;
 use crate::lag::{boolean, duration, number, position, text, unexpected_answer};
@@ -204,10 +204,12 @@ impl<'a> Slot<'a> {
             .epoch(primary.timeline);
 
         Ok(match self.kind {
-            Kind::Physical => sample.unproven(true).waitable(false),
-            Kind::Logical => sample.log_only(true).report_interval(CONFIRM_INTERVAL),
+            Kind::Physical => sample.guarantee(Guarantee::LowerBound(Waitable::Never)),
+            Kind::Logical => sample
+                .guarantee(Guarantee::Log)
+                .report_interval(CONFIRM_INTERVAL),
             // It is never read from, but must not make the routing of other reads fail.
-            Kind::Copy { .. } => sample.copying(true).waitable(false),
+            Kind::Copy { .. } => sample.guarantee(Guarantee::Copying(Waitable::Never)),
         })
     }
 }
@@ -284,7 +286,7 @@ mod tests {
                         (sample.leader, sample.applied, sample.epoch),
                         (0x100, applied, 2)
                     );
-                    assert_eq!(sample.unproven, columns[1] == "physical");
+                    assert_eq!(sample.is_unproven(), columns[1] == "physical");
                     assert_eq!(sample.stopped, columns[1..3] == ["physical", "f"]);
                     assert_eq!(*sample, sample.logical(columns[1] == "logical"));
                 }

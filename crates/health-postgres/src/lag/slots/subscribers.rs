@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use health_core::integration::{HumanDuration, catch_panic};
-use health_lag::{FollowerReading, SourceError};
+use health_lag::{FollowerReading, Guarantee, SourceError, Waitable};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{timeout, timeout_at};
@@ -74,23 +74,20 @@ impl Proof {
         let Ok(sample) = &mut reading.sample else {
             return;
         };
-        *sample = sample.log_only(false);
-
-        match self {
-            Self::Current => {}
-            Self::Earlier { position, at } => {
-                *sample = sample
-                    .contiguous(sample.applied.min(*position))
-                    .possible_lag(health_connection::now().saturating_duration_since(*at));
-            }
+        sample.guarantee = match self {
+            Self::Current => Guarantee::Data(Waitable::Applied, Duration::ZERO),
+            Self::Earlier { position, at } => Guarantee::Data(
+                Waitable::UpTo(sample.applied.min(*position)),
+                health_connection::now().saturating_duration_since(*at),
+            ),
             Self::Missing(reason) => {
-                *sample = sample.copying(true);
                 reading.remark = Some(match &reading.remark {
                     Some(remark) => format!("{remark}; {reason}"),
                     None => reason.clone(),
                 });
+                Guarantee::Copying(Waitable::Applied)
             }
-        }
+        };
     }
 }
 

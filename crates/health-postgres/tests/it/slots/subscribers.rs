@@ -12,7 +12,7 @@ use health_testkit::lag::{Polled, Routed};
 use health_testkit::postgres::{address, admin, admin_address, end};
 use tokio::time::Instant;
 
-use super::{Pair, Watched, out_of_reach, start_with_logical_log};
+use super::{Pair, Watched, is_copying, out_of_reach, start_with_logical_log};
 use crate::{run, set};
 
 /// Waits until the status of `slot` says `words`, and asserts that no read would go to it.
@@ -88,7 +88,7 @@ async fn a_subscriber_is_read_from_only_with_every_published_table() {
     // A migration does not hold up the proof.
     run(on_publisher, "BEGIN; LOCK orders, events").await;
     let fresh = Polled::new("shop", pair.with_subscriber("shop"));
-    fresh.sample("a proof", |sample| !sample.copying).await;
+    fresh.sample("a proof", |sample| !is_copying(sample)).await;
     run(on_publisher, "ROLLBACK").await;
 
     // Each end of the source leads to the wrong database.
@@ -106,7 +106,7 @@ async fn a_subscriber_is_read_from_only_with_every_published_table() {
         let subscriber = ConnectionSource::connect(&subscriber).unwrap();
         let source = PostgresSlots::connect(&publisher, 1).unwrap();
         let source = Polled::new("shop", source.subscriber("shop", subscriber));
-        assert!(source.remarked(words).await.copying);
+        assert!(is_copying(&source.remarked(words).await));
     }
 
     let routed = Routed::start("shop", pair.with_subscriber("shop"));
@@ -124,7 +124,7 @@ async fn a_wrong_address_proves_nothing_and_causes_few_logins() {
     pair.publish("orders").await;
     pair.subscribe("shop", "orders").await;
     let own = Polled::new("shop", pair.with_subscriber("shop"));
-    own.sample("a proof", |sample| !sample.copying).await;
+    own.sample("a proof", |sample| !is_copying(sample)).await;
 
     // Another shard has the same names. Its log is first shorter, and then longer.
     let shard = start_with_logical_log().await;
@@ -135,18 +135,20 @@ async fn a_wrong_address_proves_nothing_and_causes_few_logins() {
     let slots = PostgresSlots::connect(&admin_address(shard.port), 1).unwrap();
     let subscriber = admin(pair.subscriber.port).await;
     let foreign = Polled::new("shop", slots.subscriber("shop", subscriber));
-    assert!(foreign.remarked("another primary").await.copying);
+    assert!(is_copying(&foreign.remarked("another primary").await));
     run(&on_shard, "SELECT pg_switch_wal(); CREATE TABLE later ()").await;
     let advance = "SELECT pg_replication_slot_advance('shop', pg_current_wal_flush_lsn())";
     run(&on_shard, advance).await;
-    assert!(foreign.remarked("another primary").await.copying);
+    assert!(is_copying(&foreign.remarked("another primary").await));
 
     let stranger = ConnectionSource::connect(&address("stranger", pair.subscriber.port)).unwrap();
     let rejected = Polled::new("shop", pair.slots(1).subscriber("shop", stranger));
     let begin = Instant::now();
     rejected.remarked("cannot query the subscriber").await;
     for _ in 0..30 {
-        assert!(rejected.reading().await.unwrap().sample.unwrap().copying);
+        assert!(is_copying(
+            &rejected.reading().await.unwrap().sample.unwrap()
+        ));
     }
     let log = pair.subscriber.log();
     let is_rejection = |line: &&str| line.contains("FATAL") && line.contains("stranger");
