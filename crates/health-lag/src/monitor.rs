@@ -3,6 +3,7 @@
 pub(crate) mod claim;
 pub(crate) mod explain;
 pub(crate) mod follower;
+mod names;
 pub(crate) mod shared;
 pub(crate) mod statistics;
 pub(crate) mod status;

@@ -64,6 +64,16 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
+    /// The follower that was registered with this claim.
+    pub(super) fn claimed(&self, claim: &Claim) -> Option<Arc<FollowerEntry>> {
+        let find = |name: &str| {
+            let entry = self.followers.get(name);
+            entry.filter(|entry| entry.claim.get() == Some(claim))
+        };
+        let entry = find(&claim.name).or_else(|| find(&claim.numbered_name()));
+        entry.cloned()
+    }
+
     /// The leader of this name, which its followers share. Without a name, creates a new leader.
     pub(crate) fn leader(&mut self, name: Option<&Arc<str>>) -> Arc<Mutex<Leader>> {
         let known = name.and_then(|name| self.leaders.get(name)?.upgrade());
