@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use health_core::integration::emit;
+
 use crate::act::wait::{FASTEST_POLL, UnprovableLag};
 use crate::monitor::LagMonitor;
 use crate::monitor::follower::{Follower, Snapshot};
@@ -19,12 +21,14 @@ impl LagMonitor {
     /// The call does not wait for a new sample. To keep the samples fresh for later calls, it
     /// shortens the current poll interval of each source to a quarter of `limit`.
     ///
+    /// A follower whose source cannot prove its lag is left out too, and the log says so once. That
+    /// is the case if the source was not given the address of the primary, or if it reads a
+    /// PostgreSQL slot and was not given its subscriber.
+    ///
     /// # Errors
     ///
-    /// Fails while the source of a follower cannot prove its lag. The error is permanent if the
-    /// source was not given the address of the primary, or if it reads a PostgreSQL slot and was
-    /// not given its subscriber. The error can also occur briefly during a MySQL switchover, so
-    /// read from the leader instead of failing the request.
+    /// Fails if there are followers, but each has such a source. The error can also occur briefly
+    /// during a MySQL switchover, so read from the leader instead of failing the request.
     ///
     /// # Examples
     ///
@@ -99,22 +103,35 @@ impl Selection {
     ///
     /// # Errors
     ///
-    /// Fails while the source of a selected follower cannot prove its lag.
+    /// Fails if followers are selected, but none has a source that can prove its lag.
     pub fn followers_within(&self, limit: Duration) -> Result<Vec<Follower>, UnprovableLag> {
         self.request_poll(limit / 4);
         let mut within = Vec::new();
+        let mut first_error = None;
+        let mut has_provable = false;
         for follower in self.followers() {
             let Some(Snapshot { status, .. }) = follower.snapshot() else {
                 continue;
             };
             if let Err(reason) = status.guarantee.for_routing() {
-                return Err(UnprovableLag::new(&status, reason));
+                let error = UnprovableLag::new(&status, reason);
+                if follower.mark_unroutable() {
+                    emit::warn!("not routing reads to a follower: {error}");
+                }
+                first_error.get_or_insert(error);
+                continue;
             }
+
+            has_provable = true;
             if status.lag_at_most.is_some_and(|bound| bound <= limit) {
                 within.push(follower);
             }
         }
-        Ok(within)
+
+        match first_error {
+            Some(error) if !has_provable => Err(error),
+            _ => Ok(within),
+        }
     }
 
     pub(crate) fn followers(&self) -> Vec<Follower> {

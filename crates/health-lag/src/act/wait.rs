@@ -66,8 +66,9 @@ debug_as_sentence!(WaitError);
 /// The error of acting on a follower whose source cannot prove its lag.
 ///
 /// Either the source reports only a lower bound, or it proves only that the log is confirmed, like
-/// a PostgreSQL slot without its subscriber. Read routing fails with this error in both cases, the
-/// throttle only in the first, and `wait_for` only in the second. The message names the remedy.
+/// a PostgreSQL slot without its subscriber. The throttle fails with this error in the first case,
+/// and `wait_for` in the second. Read routing fails in both, but only if the selection has no other
+/// follower. The message names the remedy.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the source of `{follower}` cannot prove its lag{reason}")]
 #[non_exhaustive]

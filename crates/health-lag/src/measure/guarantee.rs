@@ -3,9 +3,9 @@
 //! | guarantee | alerts see | the throttle | routing | `wait_for` |
 //! |---|---|---|---|---|
 //! | `Nothing` | the lag | waits | leaves it out | waits |
-//! | `LowerBound` | a lower bound | fails | fails | as [`Waitable`] says |
+//! | `LowerBound` | a lower bound | fails | leaves it out, or fails | as [`Waitable`] says |
 //! | `Copying` | a lower bound | waits | leaves it out | waits |
-//! | `Log` | the lag | uses the lag | fails | fails |
+//! | `Log` | the lag | uses the lag | leaves it out, or fails | fails |
 //! | `Data` | the lag | uses the lag | uses the lag | as [`Waitable`] says |
 
 use std::time::Duration;

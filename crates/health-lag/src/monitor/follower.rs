@@ -163,6 +163,11 @@ impl Follower {
             .is_some_and(|state| state.tracker.has_critical_alert())
     }
 
+    /// Records that routing has left the follower out. Returns true the first time.
+    pub(crate) fn mark_unroutable(&self) -> bool {
+        !self.entry.was_unroutable.swap(true, Ordering::Relaxed)
+    }
+
     /// The name without the number of the source.
     pub(crate) fn claimed_name(&self) -> &str {
         let claim = self.entry.claim.get();

@@ -4,7 +4,7 @@
 //! held across an await.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
@@ -149,6 +149,7 @@ impl Shared {
             leader,
             policy: Arc::clone(policy),
             claim: claim.cloned().map_or_default(OnceLock::from),
+            was_unroutable: AtomicBool::new(false),
             state: Mutex::new(Some(state)),
         });
         registry.followers.insert(name, Arc::clone(&entry));
@@ -258,6 +259,8 @@ pub(crate) struct FollowerEntry {
     pub(crate) policy: Arc<LagPolicy>,
     /// Set if a source polls the follower.
     pub(crate) claim: OnceLock<Claim>,
+    /// The log has said that no read is routed to the follower.
+    pub(crate) was_unroutable: AtomicBool,
     /// `None` once the follower is unregistered.
     pub(crate) state: Mutex<Option<RegisteredState>>,
 }

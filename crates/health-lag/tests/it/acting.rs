@@ -155,11 +155,13 @@ async fn the_throttle_waits_for_followers_that_it_does_not_know() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_source_that_cannot_prove_is_an_error_unless_excluded() {
+async fn a_source_that_cannot_prove_fails_the_throttle_unless_excluded() {
     let (_health, monitor, _, _) = polled().await;
     let follower = monitor.register_follower("c").unwrap();
     follower.push(idle().unproven(true)).unwrap();
-    let error = monitor.followers_within(LIMIT).unwrap_err();
+    assert_eq!(within(&monitor.select()), "ab");
+    let alone = monitor.select().exclude("a").exclude("b");
+    let error = alone.followers_within(LIMIT).unwrap_err();
     assert_eq!(&*error.follower, "c");
     assert_eq!(monitor.throttle(LIMIT).ready().await, Err(error.into()));
     follower.wait_for(100, Duration::ZERO).await.unwrap();
@@ -167,6 +169,34 @@ async fn a_source_that_cannot_prove_is_an_error_unless_excluded() {
     let others = monitor.select().exclude("c").exclude("a");
     assert_eq!(within(&others), "b");
     write(&mut others.throttle(LIMIT), 10).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unprovable_follower_is_logged_once_and_is_an_error_only_without_another() {
+    let log = Log::default();
+    let _capture = log.capture();
+    let (_health, monitor, source, _) = polled().await;
+    let slot = idle().guarantee(Guarantee::Log);
+
+    for (other, expected) in [
+        (idle(), Some(1)),
+        (idle().stopped(true), Some(0)),
+        (
+            idle().guarantee(Guarantee::Copying(Waitable::Applied)),
+            Some(0),
+        ),
+        (slot, None),
+    ] {
+        source.set(&[("a", slot), ("b", other)]);
+        sleep(LIMIT).await;
+        let routed = monitor.followers_within(LIMIT).ok();
+        assert_eq!(routed.as_ref().map(Vec::len), expected, "{other:?}");
+    }
+    assert_eq!(log.lines_with("the source of `a` cannot prove").len(), 1);
+
+    // A follower without a sample may still be proven.
+    monitor.register_follower("c").unwrap();
+    assert_eq!(within(&monitor.select()), "");
 }
 
 #[tokio::test(start_paused = true)]
@@ -412,10 +442,11 @@ async fn a_confirmed_log_serves_the_throttle_but_no_read() {
     assert!(health.check_state("lag").unwrap().is_healthy());
     monitor.throttle(LIMIT).ready().await.unwrap();
 
-    let error = monitor.followers_within(LIMIT).unwrap_err();
+    let alone = monitor.select().exclude("b");
+    let error = alone.followers_within(LIMIT).unwrap_err();
     assert_eq!(&*error.follower, "a");
     assert_eq!(follower.wait_for(100, MOMENT).await, Err(error.into()));
-    assert_eq!(within(&monitor.select().exclude("a")), "b");
+    assert_eq!(within(&monitor.select()), "b");
 
     follower.wait_for_confirmed(100, MOMENT).await.unwrap();
     assert_timeout(follower.wait_for_confirmed(101, MOMENT).await, "100 of 101");

@@ -83,7 +83,12 @@ async fn reads_see_their_writes_and_a_paused_standby_stops_the_writer() {
     assert!(error.message().contains("is a standby"), "{error}");
 
     let limit = Duration::from_secs(1);
-    let error = monitor.followers_within(limit).unwrap_err();
+    let routed = monitor.followers_within(limit).unwrap();
+    assert!(routed.iter().all(|follower| follower.name() != "alone"));
+    let error = monitor.throttle(limit).ready().await.unwrap_err();
+    let WaitError::Unprovable(error) = error else {
+        panic!("{error}")
+    };
     assert_eq!(&*error.follower, "alone");
     let proven = monitor.select().exclude("alone");
     let mut throttle = proven.throttle(limit).timeout(WAIT_LIMIT);

@@ -208,7 +208,6 @@ impl<'a> Slot<'a> {
             Kind::Logical => sample
                 .guarantee(Guarantee::Log)
                 .report_interval(CONFIRM_INTERVAL),
-            // It is never read from, but must not make the routing of other reads fail.
             Kind::Copy { .. } => sample.guarantee(Guarantee::Copying(Waitable::Never)),
         })
     }

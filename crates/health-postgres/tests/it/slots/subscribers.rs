@@ -85,6 +85,15 @@ async fn a_subscriber_is_read_from_only_with_every_published_table() {
     assert_readable(&pair, &watched, "shop").await;
     assert_eq!(pair.copied_rows("\"Eu\".items").await, 100);
 
+    // Another team adds a slot, which does not keep reads from the subscriber.
+    let slot = "SELECT pg_create_logical_replication_slot('audit', 'test_decoding')";
+    run(on_publisher, slot).await;
+    watched.until("audit", |_| true).await;
+    assert_readable(&pair, &watched, "shop").await;
+    assert!(!is_routed_to(&watched, "audit"));
+    let only_audit = watched.monitor.select().exclude("shop");
+    only_audit.followers_within(WAIT_LIMIT).unwrap_err();
+
     // A migration does not hold up the proof.
     run(on_publisher, "BEGIN; LOCK orders, events").await;
     let fresh = Polled::new("shop", pair.with_subscriber("shop"));
