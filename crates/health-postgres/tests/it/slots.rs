@@ -365,3 +365,33 @@ async fn a_periodic_slot_alerts_only_when_its_runs_have_stopped() {
     }
     end(server);
 }
+
+#[tokio::test]
+async fn an_inactive_slot_has_stopped_only_if_it_stands_still() {
+    let server = start_with_logical_log().await;
+    let admin = admin(server.port).await;
+    for sql in [
+        "SELECT pg_create_physical_replication_slot('member', true)",
+        "SELECT pg_create_logical_replication_slot('feed', 'pgoutput')",
+        "SELECT pg_create_physical_replication_slot('still', true)",
+    ] {
+        run(&admin, sql).await;
+    }
+    let slots = PostgresSlots::connect(&admin_address(server.port), 3).unwrap();
+    let watched = Watched::start(slots, out_of_reach().silence(Duration::from_secs(3)));
+    watched.until("still", |status| status.stopped).await;
+
+    write(&admin, 1).await;
+    let advance = "SELECT pg_replication_slot_advance(name, pg_current_wal_flush_lsn()) \
+                   FROM unnest('{member,feed}'::name[]) name";
+    run(&admin, advance).await;
+    write(&admin, 1).await;
+    until_async("an alert", || !watched.alerts("still").is_empty()).await;
+    assert!(watched.alerts("still")[0].contains("has stopped replicating"));
+
+    for slot in ["member", "feed"] {
+        let status = watched.until(slot, |status| status.behind > Some(0)).await;
+        assert!(!status.stopped && status.conditions.is_empty(), "{status}");
+    }
+    end(server);
+}

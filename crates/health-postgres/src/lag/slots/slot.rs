@@ -9,7 +9,7 @@ use crate::lag::{boolean, duration, number, position, text, unexpected_answer};
 
 /// How often a logical consumer confirms by default: `pg_recvlogical`, the JDBC driver, and an idle
 /// subscriber.
-const CONFIRM_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const CONFIRM_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The name of a slot with which a subscriber copies a table.
 macro_rules! copy_name {
@@ -62,7 +62,7 @@ pub(super) struct Slot<'a> {
     pub(super) sender: Option<u32>,
     /// How far that process has sent the log, while it waits for the consumer to read more.
     pub(super) waiting_at: Option<u64>,
-    is_active: bool,
+    pub(super) is_active: bool,
     restart: Option<u64>,
     wal_status: Option<&'a str>,
     invalidation: Option<&'a str>,
