@@ -258,6 +258,10 @@ async fn a_slot_retains_the_log_until_it_is_consumed_lost_or_dropped() {
     ] {
         run(&admin, sql).await;
     }
+    // PostgreSQL 19 reserves the name for its own slot.
+    let internal = "SELECT pg_create_physical_replication_slot('pg_conflict_detection') \
+                    WHERE current_setting('server_version_num')::int < 190000";
+    run(&admin, internal).await;
     write(&admin, 2_000).await;
     let state = all
         .until("the lag", |state| {
@@ -275,6 +279,7 @@ async fn a_slot_retains_the_log_until_it_is_consumed_lost_or_dropped() {
     assert!(sample(&state, "kept").unwrap().behind() > 1_000_000);
     let fresh = reading(&state, "fresh").unwrap().sample.as_ref();
     assert!(fresh.unwrap_err().message().contains("never used"));
+    assert!(state.followers.keys().eq(["feed", "fresh", "kept"]));
     let state = logical.until("a poll", |state| state.error.is_none()).await;
     assert!(state.followers.keys().eq(["feed"]));
 

@@ -15,9 +15,11 @@ const PUBLICATIONS_SQL: &str = "SELECT 'publication', p.pubname::text, '', \
     coalesce(pg_catalog.to_jsonb(p) ->> 'pubviaroot' = 'true', false) \
     FROM pg_catalog.pg_publication p";
 
-/// Selects the kind of a membership, the publication or the parent, and the member.
+/// Selects the kind of a membership, the publication or the parent, and the member. `prexcept` is
+/// read as JSON, as PostgreSQL has it from 19 on.
 const MEMBERS_SQL: &str = concat!(
-    "SELECT 'table', p.pubname::text, r.prrelid \
+    "SELECT CASE WHEN pg_catalog.to_jsonb(r) ->> 'prexcept' = 'true' THEN 'exception' \
+    ELSE 'table' END, p.pubname::text, r.prrelid \
     FROM pg_catalog.pg_publication p JOIN pg_catalog.pg_publication_rel r ON r.prpubid = p.oid \
     UNION ALL SELECT 'table', p.pubname::text, c.oid \
     FROM pg_catalog.pg_publication p, pg_catalog.pg_class c \
@@ -49,6 +51,8 @@ pub(super) struct Publications {
 struct Publication {
     is_via_root: bool,
     tables: Vec<String>,
+    /// The tables of `FOR ALL TABLES EXCEPT`. Their partitions are excluded too.
+    exceptions: Vec<String>,
 }
 
 impl Publications {
@@ -90,6 +94,7 @@ impl Publications {
             }
             let members = match kind {
                 Some("table") => &mut all.by_name.entry(owner).or_default().tables,
+                Some("exception") => &mut all.by_name.entry(owner).or_default().exceptions,
                 _ => all.partitions.entry(owner).or_default(),
             };
             members.push(table.to_owned());
@@ -104,7 +109,14 @@ impl Publications {
         for name in names {
             let missing = || SourceError::new(format!("the primary has no publication `{name}`"));
             let publication = self.by_name.get(*name).ok_or_else(missing)?;
-            for table in &publication.tables {
+            let mut excluded = HashSet::new();
+            for table in &publication.exceptions {
+                excluded.insert(table.as_str());
+                excluded.extend(self.partitions_of(table));
+            }
+
+            let published = publication.tables.iter();
+            for table in published.filter(|table| !excluded.contains(table.as_str())) {
                 let partitions = self.partitions_of(table);
                 if publication.is_via_root {
                     tables.insert(table.as_str());
@@ -160,5 +172,30 @@ mod tests {
             assert!(tables.iter().eq(expected), "{names:?}: {tables:?}");
         }
         assert!(publications.tables(&["leaves", "dropped"]).is_err());
+    }
+
+    #[test]
+    fn an_exception_excludes_a_table_with_its_partitions_from_its_own_publication() {
+        for (is_via_root, tree) in [("f", "leaf"), ("t", "root")] {
+            let rows = [
+                ["publication", "most", "", is_via_root],
+                ["table", "most", "kept", "f"],
+                ["table", "most", "plain", "f"],
+                ["table", "most", "root", "t"],
+                ["table", "most", "middle", "t"],
+                ["table", "most", "leaf", "f"],
+                ["exception", "most", "plain", "f"],
+                ["exception", "most", "root", "t"],
+                ["publication", "tree", "", is_via_root],
+                ["table", "tree", "root", "t"],
+                ["partition", "root", "middle", "t"],
+                ["partition", "middle", "leaf", "f"],
+            ];
+            let publications = Publications::read(&rows.map(|columns| row(&columns))).unwrap();
+
+            let tables = |names| Vec::from_iter(publications.tables(names).unwrap());
+            assert_eq!(tables(&["most"]), ["kept"]);
+            assert_eq!(tables(&["most", "tree"]), ["kept", tree]);
+        }
     }
 }

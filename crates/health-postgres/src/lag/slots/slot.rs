@@ -23,6 +23,8 @@ macro_rules! copy_name {
 /// A copy does not hold its slot while it reads the table. Its connection has the name of the slot,
 /// unless the subscription sets an `application_name`. It is then a sender with a snapshot and
 /// without a slot.
+///
+/// `pg_conflict_detection` is an internal slot of PostgreSQL 19, which has no consumer.
 pub(super) const SQL: &str = concat!(
     "SELECT s.slot_name, s.slot_type, s.active, s.restart_lsn, s.confirmed_flush_lsn, \
      pg_catalog.to_jsonb(s) ->> 'wal_status', pg_catalog.to_jsonb(s) ->> 'safe_wal_size', \
@@ -39,7 +41,8 @@ pub(super) const SQL: &str = concat!(
     " AND a.backend_xmin IS NOT NULL AND NOT EXISTS \
      (SELECT 1 FROM pg_catalog.pg_replication_slots h WHERE h.active_pid = c.pid))) END \
      FROM pg_catalog.pg_replication_slots s \
-     LEFT JOIN pg_catalog.pg_stat_replication r ON r.pid = s.active_pid WHERE NOT s.temporary"
+     LEFT JOIN pg_catalog.pg_stat_replication r ON r.pid = s.active_pid \
+     WHERE NOT s.temporary AND s.slot_name <> 'pg_conflict_detection'"
 );
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
