@@ -44,10 +44,22 @@ impl MysqlGtids {
 }
 
 /// Parses `gtid_owned`, in which `#` and the id of a thread follow each transaction.
+///
+/// The UUID of the next source follows that id without a separator, and may start with a digit. So
+/// it is found by its first hyphen.
 fn owned(text: &str) -> Option<GtidSet> {
+    const DIGITS_BEFORE_HYPHEN: usize = 8;
     let mut parts = text.split('#');
     let mut set = parts.next()?.to_owned();
-    set.extend(parts.map(|part| part.trim_start_matches(|c: char| c.is_ascii_digit())));
+    for part in parts {
+        match part.find('-') {
+            Some(hyphen) => {
+                set.push(',');
+                set.push_str(part.get(hyphen.checked_sub(DIGITS_BEFORE_HYPHEN)?..)?);
+            }
+            None => set.push_str(part.trim_start_matches(|c: char| c.is_ascii_digit())),
+        }
+    }
     GtidSet::parse(&set)
 }
 
@@ -75,6 +87,16 @@ mod tests {
             ("local writes", "A:1-9", "", "A:1-9,B:1", false),
             ("commits", "A:1-7", "A:8#31:9#5,B:1#6", "A:1-9", false),
             ("a reset", "", "", "A:1-9", true),
+            ("two sources", "A:1-7", "B:1#6A:8#31:9#5", "A:1-9", false),
+            ("a reset beside them", "", "A:1#31B:1#6", "A:1-9", true),
+            (
+                "tags",
+                "A:1-7",
+                "A:8#7:9#9A:tag:4#10:3#8B:1#11",
+                "A:1-9",
+                false,
+            ),
+            ("a reset beside tags", "", "A:1#9A:tag:4#10", "A:1-9", true),
             ("writes since", "A:1-2", "A:3#31", "A:1-9", true),
         ] {
             let is_beyond = gtids(replica, "").is_beyond(&gtids(executed, committing));
