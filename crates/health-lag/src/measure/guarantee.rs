@@ -3,6 +3,7 @@
 //! | guarantee | alerts see | the throttle | routing | `wait_for` |
 //! |---|---|---|---|---|
 //! | `Nothing` | the lag | waits | leaves it out | waits |
+//! | `Diverged` | a lower bound | waits | leaves it out | waits |
 //! | `LowerBound` | a lower bound | fails | leaves it out, or fails | as [`Waitable`] says |
 //! | `Copying` | a lower bound | waits | leaves it out | waits |
 //! | `Log` | the lag | uses the lag | leaves it out, or fails | fails |
@@ -17,6 +18,8 @@ use crate::measure::sample::Evidence;
 pub enum Guarantee {
     /// The position may belong to another history than the leader's.
     Nothing,
+    /// The follower has been ahead of its leader, so it has another history.
+    Diverged,
     /// The position was not compared with that of the leader itself.
     LowerBound(Waitable),
     /// The follower has confirmed the log, but may still have to copy older data.
@@ -52,6 +55,7 @@ impl Guarantee {
     /// The evidence, if the lag is a lower bound whatever the positions show.
     pub(crate) fn for_alerts(self) -> Option<Evidence> {
         match self {
+            Self::Diverged => Some(Evidence::Diverged),
             Self::LowerBound(_) => Some(Evidence::Unprovable),
             Self::Copying(_) => Some(Evidence::Copying),
             Self::Nothing | Self::Log | Self::Data(..) => None,
@@ -61,7 +65,7 @@ impl Guarantee {
     /// How old the unconfirmed log may be although the positions do not show it.
     pub(crate) fn for_throttle(self) -> Result<Duration, Unprovable> {
         match self {
-            Self::Nothing | Self::Copying(_) => Ok(Duration::MAX),
+            Self::Nothing | Self::Diverged | Self::Copying(_) => Ok(Duration::MAX),
             Self::LowerBound(_) => Err(Unprovable::LowerBound),
             Self::Log => Ok(Duration::ZERO),
             Self::Data(_, possible_lag) => Ok(possible_lag),
@@ -76,10 +80,10 @@ impl Guarantee {
         }
     }
 
-    /// The writes that a read sees; `None` until the follower has copied its data.
+    /// The writes that a read sees; `None` while the follower may lack older data.
     pub(crate) fn for_reading(self) -> Result<Option<Waitable>, Unprovable> {
         match self {
-            Self::Copying(_) => Ok(None),
+            Self::Diverged | Self::Copying(_) => Ok(None),
             Self::Log => Err(Unprovable::Log),
             _ => Ok(Some(self.confirmed())),
         }
@@ -88,7 +92,7 @@ impl Guarantee {
     /// The positions that the follower has confirmed.
     pub(crate) fn confirmed(self) -> Waitable {
         match self {
-            Self::Nothing => Waitable::UpTo(0),
+            Self::Nothing | Self::Diverged => Waitable::UpTo(0),
             Self::Log => Waitable::Applied,
             Self::LowerBound(known) | Self::Copying(known) | Self::Data(known, _) => known,
         }

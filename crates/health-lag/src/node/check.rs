@@ -143,7 +143,7 @@ pub(crate) fn health_status(status: &FollowerStatus) -> Status {
     }
     let lacks_evidence = matches!(
         status.evidence,
-        Some(Evidence::Incomplete | Evidence::Copying)
+        Some(Evidence::Incomplete | Evidence::Copying | Evidence::Diverged)
     );
     let is_undecided = status.evidence == Some(Evidence::Unprovable) && status.blocks_first_pass;
     let unknown = lacks_evidence || is_undecided || status.is_stale();

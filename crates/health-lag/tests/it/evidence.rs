@@ -60,3 +60,33 @@ async fn unproven_positions_prove_nothing_about_other_followers() {
     push(&other, 1, 1_000, 7);
     assert_eq!(status(&other, 1).lag, Some(Lag::AtLeast(secs(0))));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_was_ahead_is_proven_only_once_it_has_moved() {
+    for (case, later, is_proven) in [
+        ("the leader is level", Sample::new(150, 150), false),
+        ("the leader has overtaken it", Sample::new(200, 150), false),
+        ("it has applied more", Sample::new(200, 200), true),
+        ("it was rebuilt", Sample::new(100, 100), true),
+        ("another leader", Sample::new(150, 150).epoch(1), true),
+    ] {
+        let (_health, monitor) = started();
+        let follower = monitor.register_follower("b").unwrap();
+        for second in 0..10 {
+            tokio::time::sleep(secs(1)).await;
+            let ahead = Sample::new(100, 150);
+            follower
+                .push(if second < 3 { ahead } else { later })
+                .unwrap();
+        }
+
+        let status = follower.status().unwrap();
+        assert_eq!(status.is_proven(), is_proven, "{case}");
+        assert_eq!(status.lag_at_most.is_some(), is_proven, "{case}");
+        assert_eq!(status.explain().contains("was ahead"), !is_proven, "{case}");
+        let has_resolved = alert_log(&monitor).contains(&"b follower_ahead:resolved".to_owned());
+        assert_eq!(has_resolved, is_proven, "{case}");
+        let read = follower.wait_for(90, secs(1)).await;
+        assert_eq!(read.is_ok(), is_proven, "{case}");
+    }
+}

@@ -1,6 +1,7 @@
 //! The lag of a standby, read from the standby and optionally its primary.
 
 mod backlog;
+mod history;
 mod state;
 
 use std::sync::Mutex;
@@ -17,6 +18,7 @@ use health_lag::{
 use tokio::time::sleep;
 
 use self::backlog::InitialBacklog;
+use self::history::{History, Servers};
 use self::state::StandbyState;
 use super::{duration, leader, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
@@ -41,6 +43,11 @@ const APPLY_TIME: Duration = Duration::from_millis(250);
 /// to arrive. That time is calculated from the clocks of both servers, so it is only as accurate as
 /// they are. A standby that has applied more than its upstream server has written is
 /// [ahead](health_lag::Condition::FollowerAhead), with or without a primary.
+///
+/// A standby that has just connected may have another history than its upstream server. Its
+/// position counts once it has replayed a record, or has been exactly at the end of the log. A
+/// standby that was ahead of its [primary](Self::primary) is not proven again while both servers
+/// keep running.
 ///
 /// If the standby is already behind when polling starts, the source knows only a range for its lag.
 /// The age of the last replayed commit is the upper end, because the primary may have been idle
@@ -83,6 +90,7 @@ pub struct PostgresStandby {
     silence: Duration,
     /// `None` until the first sample.
     backlog: Mutex<Option<InitialBacklog>>,
+    history: Mutex<History>,
 }
 
 impl PostgresStandby {
@@ -97,6 +105,7 @@ impl PostgresStandby {
             source: source.into(),
             primary: None,
             backlog: Mutex::default(),
+            history: Mutex::default(),
             silence: Duration::from_secs(60),
         }
     }
@@ -144,9 +153,16 @@ impl PostgresStandby {
 
         let state = StandbyState::read(replay, receiver, self.silence)?;
         let primary = self.query_primary(identity).await?;
+        let servers = Servers {
+            standby: start_time(identity)?,
+            primary: primary.as_ref().map(start_time).transpose()?,
+        };
         let primary = primary.as_ref().map(leader).transpose()?;
         let sample = match state.sample(primary) {
-            Ok(sample) => Ok(self.date_backlog(&state, sample).await),
+            Ok(sample) => {
+                let sample = lock(&self.history).qualify(servers, &state, sample);
+                Ok(self.date_backlog(&state, sample).await)
+            }
             Err(error) => Err(error),
         };
 
@@ -213,10 +229,15 @@ impl PostgresStandby {
         // source.
         let primary = self.query_primary(identity).await;
         match primary.map_err(|error| SourceError::new(format!("{NOT_A_STANDBY}; {error}")))? {
-            Some(primary) => Ok(text(&primary, 3)? == text(identity, 3)?),
+            Some(primary) => Ok(start_time(&primary)? == start_time(identity)?),
             None => Ok(false),
         }
     }
+}
+
+/// The start time in a row of [`IDENTITY_SQL`].
+fn start_time(identity: &TextRow) -> Result<String, SourceError> {
+    Ok(text(identity, 3)?.ok_or_else(unexpected_answer)?.to_owned())
 }
 
 fn is_behind(reading: &FollowerReading) -> bool {

@@ -15,6 +15,7 @@ mod alerts;
 mod check;
 mod conformance;
 mod connection;
+mod divergence;
 mod failover;
 mod input;
 mod lag;
