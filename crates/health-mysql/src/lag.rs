@@ -55,6 +55,7 @@ mod primary;
 mod progress;
 mod query;
 mod reading;
+mod relay_log;
 mod replica;
 mod reported_lag;
 mod reset;

@@ -8,7 +8,7 @@ use health_connection::ServerError;
 
 use crate::connection::{ConnectionSource, TextRow, unexpected_answer};
 
-/// A position in the binary log of a primary.
+/// A position in the binary log of a primary, or in a relay log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogPosition {
     pub(crate) file: String,
@@ -29,6 +29,10 @@ pub(crate) struct Channel {
     pub(crate) received: LogPosition,
     /// The end of the last transaction that the SQL thread has applied.
     pub(crate) executed: LogPosition,
+    /// Where that transaction ends in the relay log.
+    pub(crate) relayed: LogPosition,
+    /// MariaDB: how many events the SQL thread has executed since the server started.
+    pub(crate) executed_events: Option<u64>,
     /// What the replica has received: on MariaDB a GTID position, if it replicates by GTID; on
     /// MySQL the GTID set since its relay log began.
     pub(crate) received_gtids: Option<String>,
@@ -91,6 +95,11 @@ impl Channel {
                 offset: renamed_column(row, "Exec_Source_Log_Pos", "Exec_Master_Log_Pos")
                     .unwrap_or(0),
             },
+            relayed: LogPosition {
+                file: row.named("Relay_Log_File").unwrap_or_default(),
+                offset: row.named("Relay_Log_Pos").unwrap_or(0),
+            },
+            executed_events: row.named("Executed_log_entries"),
             received_gtids: row.named(if gtid_mode.is_some() {
                 "Gtid_IO_Pos"
             } else {

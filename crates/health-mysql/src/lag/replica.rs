@@ -104,8 +104,8 @@ impl MysqlReplica {
     ///
     /// - The source has seen that the primary's binary log was reset, as by `RESET MASTER`. The
     ///   replica counts again once it has been rebuilt or repointed, which the source recognizes by
-    ///   a `CHANGE MASTER` or `RESET` statement on the replica. On MariaDB it also counts again
-    ///   once it has applied the whole new log.
+    ///   a `CHANGE MASTER` or `RESET` statement that starts a new relay log. On MariaDB it also
+    ///   counts again once it has applied the whole new log.
     /// - MariaDB's sequence numbers are out of order, because several servers write in one domain.
     /// - After a MariaDB failover, the new primary's log does not show what the replica lacks. That
     ///   ends when the replica has applied a transaction that the new primary wrote.

@@ -12,6 +12,7 @@ use health_lag::SourceError;
 
 use super::mariadb_gtids::{MariadbGtids, position};
 use super::query::{explain, source_error};
+use super::relay_log::RelayLog;
 use super::topology::Server;
 use super::transactions::Gtids;
 use crate::availability::optional_rows;
@@ -37,12 +38,10 @@ pub(super) async fn may_have_skipped(
         return Ok(false);
     }
 
-    // `channel` is older than `applied`, so its counts may lack the transactions that show a reset.
-    if observation.depends_on_counts() {
-        let later = Server::query(replica).await?;
-        observation.update_counts(later.channel(Some(&channel.name))?, applied, written)?;
-    }
+    // The commands lie between two statuses, so the later one shows the effect of each.
     let commands = Commands::query(replica).await?;
+    let later = Server::query(replica).await?;
+    observation.update(later.channel(Some(&channel.name))?, applied, written)?;
     Ok(lock(watch).observe(&observation, commands))
 }
 
@@ -75,6 +74,9 @@ struct Observation {
     /// The SQL thread runs.
     applies: bool,
     counts: Option<Counts>,
+    /// The relay log before and after the [`Commands`] were read.
+    relay_log: RelayLog,
+    later_relay_log: RelayLog,
     /// The id of the server that has answered as the primary.
     primary_id: u64,
     /// The id of the server that the replica follows.
@@ -87,6 +89,8 @@ impl Observation {
             sign: None,
             applies: channel.applies,
             counts: None,
+            relay_log: RelayLog::new(channel),
+            later_relay_log: RelayLog::new(channel),
             primary_id: written.server_id(),
             followed_id: channel.primary_id,
         };
@@ -115,19 +119,19 @@ impl Observation {
         Ok(observation)
     }
 
-    /// Whether only MariaDB's counts can show a reset in this poll.
-    fn depends_on_counts(&self) -> bool {
-        self.sign.is_none() && self.counts.is_some()
-    }
-
-    /// Takes the counts from a later status of the `channel`.
-    fn update_counts(
+    /// Adds a later status of the `channel`.
+    fn update(
         &mut self,
         channel: &Channel,
         applied: &Gtids,
         written: &Gtids,
     ) -> Result<(), SourceError> {
-        self.counts = Self::new(channel, applied, written)?.counts;
+        self.later_relay_log = RelayLog::new(channel);
+        // The first status is older than `applied`, so its counts may lack the transactions that
+        // show a reset.
+        if self.sign.is_none() {
+            self.counts = Self::new(channel, applied, written)?.counts;
+        }
         Ok(())
     }
 }
@@ -172,8 +176,11 @@ fn is_idle(channel: &Channel) -> bool {
 }
 
 /// Counts the `CHANGE MASTER` and `RESET` statements that a replica has run since it started. An
-/// operator runs them to rebuild a replica, or to point it at a primary. Unlike the state between
-/// those steps, the count is still there at the next poll.
+/// operator runs them to rebuild a replica, or to point it at a primary.
+///
+/// The count includes refused statements, so it means nothing without a new [`RelayLog`]. That log
+/// alone is not enough either: with GTIDs, MariaDB also starts it again after a plain `STOP SLAVE`
+/// and `START SLAVE`, and then has the same status as after a `CHANGE MASTER`.
 #[derive(Clone, Copy, Debug, Default)]
 struct Commands {
     count: u64,
@@ -230,6 +237,7 @@ struct Suspicion {
     /// The replica's counters at the previous poll.
     last_begun: u64,
     last_commands: Commands,
+    last_relay_log: RelayLog,
 }
 
 impl ResetWatch {
@@ -242,6 +250,7 @@ impl ResetWatch {
     fn observe(&mut self, observation: &Observation, commands: Commands) -> bool {
         let suspicion = self.0.get_or_insert_with(|| Suspicion {
             last_commands: commands,
+            last_relay_log: observation.relay_log,
             ..Suspicion::default()
         });
         suspicion.update(observation, commands);
@@ -260,7 +269,10 @@ impl Suspicion {
             // The operator has finished, and the replica still has its old position.
             self.is_reconfigured = false;
         }
-        let has_run_commands = commands.has_run_since(self.last_commands);
+        let has_run_commands = commands.has_run_since(self.last_commands)
+            && observation
+                .later_relay_log
+                .is_new_since(self.last_relay_log);
         self.is_reconfigured |= has_run_commands;
         if observation.sign.is_some() {
             self.successor_id =
@@ -279,6 +291,7 @@ impl Suspicion {
             self.last_begun += new;
         }
         self.last_commands = commands;
+        self.last_relay_log = observation.relay_log;
 
         match (observation.sign, observation.counts) {
             (Some(Sign::Certain), _) => {
@@ -311,13 +324,14 @@ impl Suspicion {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lag::relay_log::tests::running;
 
     const RESET: Option<Sign> = Some(Sign::Certain);
     const PAST_25: Option<Sign> = Some(Sign::Possible(25));
 
     /// The sign, whether the SQL thread runs, the begun transactions, the received sequence number,
-    /// the operator's commands, and the uptime.
-    type Poll = (Option<Sign>, bool, u64, u64, u64, u64);
+    /// the operator's commands, the uptime, and the offset in the relay log.
+    type Poll = (Option<Sign>, bool, u64, u64, u64, u64, u64);
 
     fn observation(sign: Option<Sign>, begun: u64, received: u64, is_idle: bool) -> Observation {
         Observation {
@@ -328,6 +342,8 @@ mod tests {
                 received,
                 is_idle,
             }),
+            relay_log: RelayLog::default(),
+            later_relay_log: RelayLog::default(),
             primary_id: 1,
             followed_id: 1,
         }
@@ -344,9 +360,11 @@ mod tests {
 
     fn may_have_skipped(polls: &[Poll]) -> bool {
         last_verdict(polls.iter().map(|poll| {
-            let &(sign, applies, begun, received, count, uptime) = poll;
+            let &(sign, applies, begun, received, count, uptime, relayed) = poll;
             let observation = Observation {
                 applies,
+                relay_log: running(2, relayed),
+                later_relay_log: running(2, relayed),
                 ..observation(sign, begun, received, true)
             };
             (observation, Commands { count, uptime })
@@ -394,28 +412,49 @@ mod tests {
 
     #[test]
     fn a_reset_is_remembered_until_the_replica_is_repaired() {
-        let reset = (RESET, true, 25, 25, 1, 90);
+        let reset = (RESET, true, 25, 25, 1, 90, 900);
         let cases: &[(&str, &[Poll], bool)] = &[
-            ("the numbers pass", &[(None, true, 42, 42, 1, 91)], true),
-            ("a restart", &[(None, true, 17, 42, 0, 3)], true),
-            ("repointed", &[(None, true, 42, 42, 2, 91)], false),
-            ("rebuilt", &[(None, true, 0, 42, 1, 3)], false),
-            ("the whole new log", &[(None, true, 67, 42, 1, 91)], false),
+            (
+                "the numbers pass",
+                &[(None, true, 42, 42, 1, 91, 950)],
+                true,
+            ),
+            ("a restart", &[(None, true, 17, 42, 0, 3, 600)], true),
+            ("repointed", &[(None, true, 42, 42, 2, 91, 600)], false),
+            (
+                "a refused statement",
+                &[(None, true, 42, 42, 2, 91, 950)],
+                true,
+            ),
+            (
+                "refused, and restarted later",
+                &[
+                    (None, true, 42, 42, 2, 91, 950),
+                    (None, true, 42, 42, 2, 92, 600),
+                ],
+                true,
+            ),
+            ("rebuilt", &[(None, true, 0, 42, 1, 3, 600)], false),
+            (
+                "the whole new log",
+                &[(None, true, 67, 42, 1, 91, 950)],
+                false,
+            ),
             (
                 "repointed in two steps",
                 &[
-                    (RESET, false, 25, 25, 2, 91),
-                    (RESET, false, 25, 25, 2, 92),
-                    (None, true, 25, 9, 2, 93),
+                    (RESET, false, 25, 25, 2, 91, 4),
+                    (RESET, false, 25, 25, 2, 92, 4),
+                    (None, true, 25, 9, 2, 93, 600),
                 ],
                 false,
             ),
             (
                 "repointed in vain",
                 &[
-                    (RESET, false, 25, 25, 2, 91),
-                    (RESET, true, 25, 25, 2, 92),
-                    (None, true, 42, 42, 2, 93),
+                    (RESET, false, 25, 25, 2, 91, 4),
+                    (RESET, true, 25, 25, 2, 92, 4),
+                    (None, true, 42, 42, 2, 93, 600),
                 ],
                 true,
             ),
@@ -435,8 +474,8 @@ mod tests {
             ("two were skipped", 1, 3, true),
             ("the numbers have passed since", 40, 42, true),
         ] {
-            let first = (PAST_25, true, 25, 25, 1, 90);
-            let second = (None, true, 25 + begun, received, 1, 91);
+            let first = (PAST_25, true, 25, 25, 1, 90, 900);
+            let second = (None, true, 25 + begun, received, 1, 91, 950);
             assert_eq!(may_have_skipped(&[first, second]), expected, "{case}");
         }
     }

@@ -84,6 +84,17 @@ async fn assert_remembers_reset(source: &Polled) {
     source.remarked("was reset").await;
 }
 
+/// A replica refuses the statement while it replicates.
+async fn assert_refuses_to_repoint(replica: &Server) {
+    let repoint = mariadb_or_mysql(
+        "CHANGE MASTER TO master_host='127.0.0.1'",
+        "CHANGE REPLICATION SOURCE TO source_host='127.0.0.1'",
+    );
+    let mut connection = admin(replica.port).await;
+    let error = connection.query_drop(repoint).await.unwrap_err();
+    assert!(error.to_string().contains("running"), "{error}");
+}
+
 async fn assert_proven(replica: &Server, primary: &Server, written: Position) {
     assert_caught_up(&Polled::new("r", compared(replica, primary))).await;
     let allowed = allowed(compared(replica, primary), written).await;
@@ -197,6 +208,13 @@ async fn on_mariadb_a_failover_is_proven_unless_the_successor_was_reset() {
     assert!(source.reading().await.unwrap().sample.unwrap().behind() > 0);
 
     gate.disconnect().await.unwrap();
+    assert_remembers_reset(&source).await;
+
+    // Neither a refused statement nor a restart of replication repairs the replica.
+    assert_refuses_to_repoint(&replica).await;
+    assert_remembers_reset(&source).await;
+    on(&replica, "STOP REPLICA; START REPLICA").await;
+    is_idle(&replica).await;
     assert_remembers_reset(&source).await;
 
     // The operator has repaired the replica.
@@ -370,6 +388,8 @@ async fn a_replica_that_skips_writes_after_a_reset_is_not_current_until_it_is_re
     // Once the new numbers have passed the old ones, the primary accepts the replica again.
     write(&primary, 30).await;
     on(&replica, "STOP REPLICA; START REPLICA").await;
+    assert_remembers_reset(&source).await;
+    assert_refuses_to_repoint(&replica).await;
     assert_remembers_reset(&source).await;
 
     // The replica applies the whole new log.
