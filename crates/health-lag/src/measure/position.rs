@@ -52,6 +52,8 @@ pub(crate) struct MeasuredLag {
     /// The proof: the lag is at most this. `None` if the positions give no bound.
     pub(crate) at_most: Option<Duration>,
     pub(crate) evidence: Evidence,
+    /// The sample belongs to the current history of the leader.
+    pub(crate) is_current: bool,
     /// The sample begins a new history: the follower's earlier samples no longer count.
     pub(crate) reset: bool,
 }
@@ -140,6 +142,7 @@ impl Leader {
             staleness: at.saturating_sub(read_at),
             at_most: at_most.filter(|_| is_current),
             evidence,
+            is_current,
             reset,
         }
     }

@@ -114,9 +114,8 @@ pub struct FollowerStatus {
     /// [Far beyond](crate#far-behind) the critical limit, the rate is a mean over minutes. The time
     /// then holds steady through the leader's checkpoints, but follows a lasting change later.
     ///
-    /// It is unknown until the follower has reached the first position that the monitor saw on the
-    /// leader, because the lag is only a lower bound until then. This happens when a monitor starts
-    /// while the follower is behind.
+    /// A [new monitor](crate#in-a-new-monitor) knows this time even while the lag is only a lower
+    /// bound.
     pub catch_up: Crossing,
     /// The number of samples.
     pub samples: u64,
@@ -198,13 +197,13 @@ impl FollowerStatus {
             critical: policy.critical,
             breach: tracker.breach(),
             breach_predicted: tracker.is_breach_predicted(),
-            catch_up: tracker.trend().map_or(Crossing::Unknown, Trend::catch_up),
+            catch_up: tracker.catch_up(),
             samples: tracker.samples,
             log_lag_at_most: None,
             guarantee: last.map_or(Guarantee::Nothing, |last| last.guarantee),
             critical_backlog,
             is_stuck: tracker.state.is_stuck,
-            is_draining: tracker.trend().is_some_and(Trend::is_draining),
+            is_draining: tracker.is_draining(),
             is_breach_conditional: tracker.trend().is_some_and(Trend::is_breach_conditional),
             blocks_first_pass: last.is_some_and(|last| last.is_incomplete)
                 && policy.delay.is_zero(),

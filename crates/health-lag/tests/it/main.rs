@@ -27,6 +27,7 @@ mod leaks;
 mod limits;
 mod memory;
 mod metrics;
+mod new_monitor;
 mod paging;
 mod polling;
 mod prediction;
