@@ -82,6 +82,10 @@ pub(crate) const PEERS: &[&Need] = &[
     &need("haproxy", "haproxy -v"),
     &need("prometheus", "promtool --version"),
     &need(
+        "prometheus-alertmanager",
+        "prometheus-alertmanager --version",
+    ),
+    &need(
         "prometheus-blackbox-exporter",
         "prometheus-blackbox-exporter --version",
     ),

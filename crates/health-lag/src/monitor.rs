@@ -181,6 +181,12 @@ impl LagMonitor {
         self.shared.alerts().recent.iter().cloned().collect()
     }
 
+    /// Returns the alerts that are firing now, each as it last fired. Use it to send them again and
+    /// again to a receiver such as Alertmanager, which then misses none that still fires.
+    pub fn firing_alerts(&self) -> Vec<Arc<Alert>> {
+        self.shared.alerts().firing.values().cloned().collect()
+    }
+
     /// Empties the list of alerts, and returns what it held. Use it to process each alert once
     /// without a subscription.
     ///

@@ -33,6 +33,12 @@ pub(crate) fn valid_name(name: &str) -> String {
     chars.take(MAX_NAME).collect()
 }
 
+/// The [key](crate::Alert::key) of an alert. No name contains a slash.
+pub(crate) fn alert_key(leader: Option<&str>, follower: Option<&str>) -> Arc<str> {
+    let names: Vec<_> = leader.into_iter().chain(follower).collect();
+    names.join("/").into()
+}
+
 /// The name for the follower of a source, if another follower has its valid `name`.
 pub(crate) fn numbered_name(name: &str, source: usize) -> String {
     let suffix = format!(":{source}");

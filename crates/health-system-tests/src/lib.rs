@@ -60,6 +60,10 @@ pub mod workers {}
 #[cfg(doctest)]
 pub mod actix_websockets_recipe {}
 
+#[doc = include_str!("../../../docs/recipes/alertmanager.md")]
+#[cfg(doctest)]
+pub mod alertmanager_recipe {}
+
 #[doc = include_str!("../../../docs/recipes/batches.md")]
 #[cfg(doctest)]
 pub mod batches_recipe {}

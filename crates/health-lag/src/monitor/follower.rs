@@ -146,7 +146,15 @@ impl Follower {
     pub(crate) fn describe_poll(&self, timing: PollTiming, remark: Option<&str>) {
         if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
             tracker.poll = timing;
+            tracker.is_leader_down = false;
             tracker.remark = remark.map(|remark| short_message(&self.shared.redaction, remark));
+        }
+    }
+
+    /// Records that the poll of a source of several followers has failed.
+    pub(crate) fn mark_leader_down(&self) {
+        if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
+            tracker.is_leader_down = true;
         }
     }
 
@@ -170,8 +178,7 @@ impl Follower {
 
     /// The name without the number of the source.
     pub(crate) fn claimed_name(&self) -> &str {
-        let claim = self.entry.claim.get();
-        claim.map_or(self.name(), |claim| &claim.name)
+        self.entry.claimed_name()
     }
 
     /// Reads this follower, or else the one that has returned under its name and leader.

@@ -22,6 +22,7 @@ use crate::monitor::claim::Claim;
 use crate::monitor::explain;
 use crate::monitor::status::FollowerStatus;
 use crate::monitor::tracker::{Changes, FollowerTracker};
+use crate::name::alert_key;
 use crate::options::LagOptions;
 use crate::policy::LagPolicy;
 
@@ -234,7 +235,10 @@ impl Shared {
                 AlertEvent::Resolved if changes.has_left => explain::left(kind, &status),
                 AlertEvent::Resolved => explain::resolved(kind, &status),
             };
-            self.alerts().push(Alert {
+            let is_of_leader = kind == AlertKind::NoData && tracker.is_leader_down;
+            let follower = (!is_of_leader).then_some(entry.claimed_name());
+            let alert = Alert {
+                key: alert_key(entry.leader.as_deref(), follower),
                 follower: Arc::clone(&entry.name),
                 kind,
                 event,
@@ -246,7 +250,8 @@ impl Shared {
                 backlog: status.backlog.filter(|_| !status.is_stale()),
                 at: clock::wall(),
                 message,
-            });
+            };
+            self.alerts().push(None, alert);
         }
     }
 }
@@ -280,6 +285,11 @@ impl FollowerEntry {
         let changes = state.tracker.end_alerts();
         shared.report(self, &state.tracker, &changes, now);
         Some(state)
+    }
+
+    /// The name without the number of the source.
+    pub(crate) fn claimed_name(&self) -> &str {
+        self.claim.get().map_or(&self.name, |claim| &claim.name)
     }
 
     pub(crate) fn status(&self, tracker: &FollowerTracker, now: Duration) -> FollowerStatus {

@@ -1,5 +1,6 @@
 //! What a subscriber receives from a polled source, and when.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use health_core::{CheckStatus, Health};
@@ -9,7 +10,7 @@ use health_lag::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::{alert_log, secs};
+use crate::{alert_log, secs, started};
 
 /// A source of a leader that writes one position per second.
 #[derive(Clone)]
@@ -281,5 +282,52 @@ async fn a_poll_per_minute_starts_quietly_unless_it_has_no_sample() {
         let expected = Expected::Named("b".into());
         let scene = Scene::start_with(LagOptions::new(), 60, expected, listed).await;
         assert_eq!(scene.list(listed, 59).await, alerts, "{listed:?}");
+    }
+}
+
+/// The keys of the firing alerts, without repetitions.
+fn keys(monitor: &LagMonitor) -> String {
+    let alerts = monitor.firing_alerts();
+    let keys: BTreeSet<_> = alerts.iter().map(|alert| &*alert.key).collect();
+    Vec::from_iter(keys).join(" ")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fault_has_one_key_in_an_old_and_in_a_new_process() {
+    for (fault, expected) in [
+        ("a b-", "db/b"),
+        ("a b!", "db/b"),
+        ("a", "db"),
+        ("down", "db"),
+    ] {
+        let source = Source {
+            expected: Expected::AtLeast(2),
+            begin: Instant::now(),
+            listed: Arc::new(Mutex::new("a b")),
+        };
+        // Only in the old process do the names of the followers end with a number.
+        let (_old_health, old) = started();
+        let other = Source {
+            listed: Arc::new(Mutex::new("a b")),
+            ..source.clone()
+        };
+        old.poll("other", other).start().unwrap();
+        old.poll("db", source.clone()).start().unwrap();
+        let mut events = old.subscribe();
+        sleep(secs(5)).await;
+
+        *source.listed.lock().unwrap() = fault;
+        let (_new_health, new) = started();
+        new.poll("db", source.clone()).start().unwrap();
+        sleep(secs(60)).await;
+        old.take_alerts();
+        assert_eq!([keys(&old), keys(&new)], [expected; 2], "{fault}");
+
+        *source.listed.lock().unwrap() = "a b";
+        sleep(secs(60)).await;
+        assert_eq!([keys(&old), keys(&new)], [""; 2], "{fault}");
+        while let Ok(alert) = events.try_recv() {
+            assert_eq!(&*alert.key, expected, "{alert:?}");
+        }
     }
 }

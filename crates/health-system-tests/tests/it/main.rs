@@ -8,6 +8,7 @@
 )]
 
 mod actix;
+mod alertmanager_recipe;
 mod batches_recipe;
 mod checks_guide;
 mod cluster;
