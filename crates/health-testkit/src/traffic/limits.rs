@@ -63,7 +63,7 @@ pub(super) struct Exception {
     pub(super) reason: &'static str,
 }
 
-static EXCEPTIONS: [Exception; 3] = [
+static EXCEPTIONS: [Exception; 4] = [
     Exception {
         applies_to: |cell| {
             cell.event == Event::ChangedPassword
@@ -87,6 +87,14 @@ static EXCEPTIONS: [Exception; 3] = [
         rule: Rule::BecomesUnready,
         bound: 30.0,
         reason: "an overloaded pool has no connection on which a run could read the server's state",
+    },
+    Exception {
+        applies_to: |cell| {
+            cell.path == Path::Slow && matches!(cell.client.name, "sqlx" | "mysql_async")
+        },
+        rule: Rule::BecomesReady,
+        bound: 3.0,
+        reason: "the pool's login outlasts a run, so the check waits for a request's connection",
     },
 ];
 
