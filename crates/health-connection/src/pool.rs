@@ -140,6 +140,7 @@ pub async fn explain<T>(
 /// rest of the time, because the load that fills a pool also slows a login down. A failed login is
 /// ignored if the queries succeed. `is_queued` says that an earlier run has found the queue of a
 /// pooler. Cancel safe.
+#[allow(clippy::result_large_err, reason = "a run fails at most once")]
 pub(crate) async fn diagnose<T>(
     pool: &dyn Pool,
     deadline: Instant,
