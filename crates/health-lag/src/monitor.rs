@@ -181,8 +181,13 @@ impl LagMonitor {
         self.shared.alerts().recent.iter().cloned().collect()
     }
 
-    /// Returns the alerts that are firing now, each as it last fired. Use it to send them again and
-    /// again to a receiver such as Alertmanager, which then misses none that still fires.
+    /// Returns the alerts that are firing now. Use it to send them repeatedly to a receiver such as
+    /// Alertmanager, which then misses none that still fires.
+    ///
+    /// Each is as it last fired. But a critical lag that has improved becomes a warning here once
+    /// the [cooldown](LagOptions::cooldown) is over, although subscribers receive no new alert.
+    ///
+    /// To send a resolution, wait until no alert with the same [key](Alert::key) is left.
     pub fn firing_alerts(&self) -> Vec<Arc<Alert>> {
         self.shared.alerts().firing.values().cloned().collect()
     }

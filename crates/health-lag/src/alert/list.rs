@@ -40,6 +40,11 @@ impl AlertList {
         // An alert resolves under the key with which it has fired.
         if let Some(earlier) = self.firing.remove(&id) {
             alert.key = Arc::clone(&earlier.key);
+            // Subscribers learn only that an alert has become worse.
+            if alert.event == AlertEvent::Firing && alert.level < earlier.level {
+                self.firing.insert(id, Arc::new(alert));
+                return;
+            }
         }
 
         *self.counts.entry((alert.kind, alert.event)).or_default() += 1;

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use health_core::{CheckStatus, Health};
 use health_lag::{
-    AlertEvent, AlertKind, Expected, FollowerReading, LagMonitor, LagOptions, LagSource, Readings,
-    Sample, SourceError, async_trait,
+    AlertEvent, AlertKind, Expected, FollowerReading, LagMonitor, LagOptions, LagSource, Level,
+    Readings, Sample, SourceError, async_trait,
 };
 use tokio::time::{Instant, sleep};
 
@@ -329,5 +329,31 @@ async fn a_fault_has_one_key_in_an_old_and_in_a_new_process() {
         while let Ok(alert) = events.try_recv() {
             assert_eq!(&*alert.key, expected, "{alert:?}");
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_firing_alert_is_critical_only_while_the_lag_is() {
+    let (_health, monitor) = started();
+    let follower = monitor.register_follower("b").unwrap();
+
+    for (lag, level, events) in [
+        (40, Level::Critical, 1),
+        (15, Level::Warning, 0),
+        (40, Level::Critical, 1),
+    ] {
+        for _ in 0..90 {
+            sleep(secs(1)).await;
+            follower.push_lag(secs(lag), 0).unwrap();
+        }
+
+        let firing = monitor.firing_alerts();
+        let [alert] = firing.as_slice() else {
+            panic!("{firing:?}")
+        };
+        assert_eq!((alert.level, alert.lag), (level, Some(secs(lag))));
+        let mut published = monitor.take_alerts();
+        published.retain(|alert| alert.kind == AlertKind::Lag);
+        assert_eq!(published.len(), events, "{published:?}");
     }
 }
