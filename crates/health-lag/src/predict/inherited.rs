@@ -10,7 +10,7 @@ use crate::convert::duration;
 use crate::measure::rates::{RateMeter, Rates};
 use crate::measure::sample::Sample;
 use crate::predict::drain::{FASTER, SLOWER};
-use crate::predict::forecast::{Crossing, SIGNIFICANT, StopDetector};
+use crate::predict::forecast::{Crossing, INTERVAL_HALF_WIDTH, StopDetector};
 use crate::predict::regression::LinearRegression;
 
 /// The weight of one second. The line then covers about ten minutes.
@@ -143,7 +143,7 @@ impl InheritedBacklog {
             return None;
         }
 
-        let error = SIGNIFICANT * self.line.regression.slope_error(0.0);
+        let error = INTERVAL_HALF_WIDTH * self.line.regression.slope_error(0.0);
         let fastest = rate + error + (FASTER - 1.0) * applied;
         let slowest = rate - error - (1.0 - SLOWER) * applied;
         let time_at = |rate| duration(to_f64(self.backlog) / rate);

@@ -94,6 +94,7 @@ impl Observation {
             primary_id: written.server_id(),
             followed_id: channel.primary_id,
         };
+
         match (applied, written) {
             (Gtids::Mysql(applied), Gtids::Mysql(written)) => {
                 observation.sign = applied.is_beyond(written).then_some(Sign::Certain);
