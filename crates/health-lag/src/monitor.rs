@@ -185,7 +185,7 @@ impl LagMonitor {
     /// Alertmanager, which then misses none that still fires.
     ///
     /// Each is as it last fired. But a critical lag that has improved becomes a warning here once
-    /// the [cooldown](LagOptions::cooldown) is over, although subscribers receive no new alert.
+    /// the [cooldown](crate::LagOptions::cooldown) is over. Subscribers get no alert for that.
     ///
     /// To send a resolution, wait until no alert with the same [key](Alert::key) is left.
     pub fn firing_alerts(&self) -> Vec<Arc<Alert>> {
