@@ -120,10 +120,10 @@ fn check_each_client(pooler: &Server, progress_timeout: Duration) -> [Monitored;
 
 async fn until_all(checks: &[Monitored], status: CheckStatus) -> Vec<Arc<CheckState>> {
     let has_status = |state: &CheckState| state.status() == status;
-    let states = checks
+    let runs = checks
         .iter()
         .map(|check| check.run_until("its status", has_status));
-    join_all(states).await
+    join_all(runs).await
 }
 
 /// Locks a table, and makes every connection of the pooler wait for it until `admin` commits.

@@ -93,6 +93,8 @@ impl Replica {
         let poller = monitor.poll("db1", source.primary(primary));
         poller.interval(Duration::from_millis(100)).start().unwrap();
 
+        // The client needs a provider if another crate has enabled its TLS.
+        #[expect(deprecated, reason = "ring builds faster than aws-lc-rs")]
         let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
         let client = reqwest::Client::builder().no_proxy().build().unwrap();
         let url = format!("http://127.0.0.1:{alertmanager}/api/v2/alerts");
