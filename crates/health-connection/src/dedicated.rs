@@ -3,6 +3,7 @@
 
 mod state;
 
+use std::convert::identity;
 use std::mem::take;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -27,6 +28,7 @@ pub struct Dedicated<C> {
     /// What messages call the server.
     name: &'static str,
     patience: Duration,
+    convert_renewal_error: fn(ServerError) -> ServerError,
     state: Mutex<State<C>>,
 }
 
@@ -42,8 +44,16 @@ impl<C: Send + 'static> Dedicated<C> {
         Self {
             name,
             patience,
+            convert_renewal_error: identity,
             state: Mutex::default(),
         }
+    }
+
+    /// Converts the error of each renewal, including its timeout, which `connect` never sees.
+    #[must_use]
+    pub fn map_renewal_error(mut self, convert: fn(ServerError) -> ServerError) -> Self {
+        self.convert_renewal_error = convert;
+        self
     }
 
     /// Runs `send` on the open connection, or on one that `connect` opens. The connection stays
@@ -82,6 +92,7 @@ impl<C: Send + 'static> Dedicated<C> {
                 Action::Renew => {
                     let login = within(clock::now() + RENEWAL_TIMEOUT, Stage::Connect, connect());
                     let login = until(deadline, Stage::Connect, login).await?.flatten();
+                    let login = login.map_err(self.convert_renewal_error);
                     event = Event::Renewed(login.map_err(ServerError::of_login));
                     continue;
                 }

@@ -59,10 +59,10 @@ pub(crate) fn multiplexed_error(error: RedisError) -> ServerError {
 /// the server has failed, and connections that are open need no sentinel. So the error counts as a
 /// rejected login with an unknown code, which is an outage unless an open connection responds.
 #[cfg(feature = "sentinel")]
-pub(crate) fn sentinel_error(error: RedisError) -> ServerError {
+pub(crate) fn lookup_error(error: ServerError) -> ServerError {
     use ErrorKind::{Other, Refused, TimedOut, Unreachable};
 
-    match server_error(error) {
+    match error {
         error if matches!(error.kind(), Refused | Unreachable | TimedOut(_) | Other) => error
             .with_kind(ErrorKind::Code("SENTINEL".to_owned()))
             .described_as("cannot be found through its sentinels"),

@@ -51,7 +51,7 @@ pub(crate) fn through_sentinels(pool: deadpool_redis::sentinel::Pool) -> Arc<dyn
     Arc::new(SharedPool {
         pool,
         close: |connection| drop(deadpool_redis::sentinel::Connection::take(connection)),
-        convert_login_error: crate::error::sentinel_error,
+        convert_login_error: |error| crate::error::lookup_error(server_error(error)),
     })
 }
 

@@ -9,12 +9,14 @@ use health_core::CheckStatus::{Degraded, Healthy, Unhealthy};
 use health_core::{CheckExt, CheckState};
 use health_redis::{ConnectionSource, DatabaseRole, RedisCheck, RedisKeyValue};
 use health_testkit::harness::Monitored;
+use redis::RedisConnectionInfo;
 use redis::sentinel::SentinelServerType::{Master, Replica};
+use redis::sentinel::{SentinelClient, SentinelNodeConnectionInfo};
 use tokio::sync::Mutex;
 
 use crate::availability::{becomes, run};
-use crate::topology::{SentinelSet, start_sentinel, wait_for};
-use crate::{connect, connection, execute, start};
+use crate::topology::{SERVICE, SentinelSet, start_sentinel, wait_for};
+use crate::{connect, connection, execute, start, url};
 
 /// Each way in which a service reaches its primary through the sentinel.
 fn sources(set: &SentinelSet) -> [ConnectionSource; 3] {
@@ -120,6 +122,23 @@ async fn dead_sentinels_only_degrade_while_a_connection_is_open() {
     }
 }
 
+/// For a replica, the client waits for one sentinel after another, which outlasts a renewal.
+#[tokio::test]
+async fn silent_sentinels_only_degrade_while_a_connection_is_open() {
+    let set = SentinelSet::start(Vec::new).await;
+    let sentinels = vec![url(&set.sentinel); 3];
+    let client = SentinelClient::build(sentinels, SERVICE.to_owned(), None, Replica);
+    let check = monitor(RedisCheck::new(client.unwrap()));
+    check.run_until("a replica", CheckState::is_healthy).await;
+
+    set.sentinel.suspend();
+    check.run_after_a_minute().await;
+    let has_renewed = |state: &CheckState| state.message().contains("through its sentinels");
+    let state = check.run_until("a renewal", has_renewed).await;
+    assert_eq!(state.status(), Degraded, "{state:?}");
+    check.stop().await;
+}
+
 #[tokio::test]
 async fn the_address_of_a_sentinel_is_no_data_server() {
     let primary = start(&[]);
@@ -131,4 +150,29 @@ async fn the_address_of_a_sentinel_is_no_data_server() {
     ] {
         becomes(check, Unhealthy, "pass a `SentinelClient`").await;
     }
+}
+
+#[tokio::test]
+async fn the_login_uses_the_clients_user_and_database() {
+    let set = SentinelSet::start(Vec::new).await;
+    run(&set.primary, "ACL SETUSER app on >right ~* +@all").await;
+    run(&set.primary, "ACL SETUSER default -set").await;
+    let client = |password: &str| {
+        let settings = RedisConnectionInfo::default().set_username("app");
+        let settings = settings.set_password(password).set_db(3);
+        let node = SentinelNodeConnectionInfo::default().set_redis_connection_info(settings);
+        SentinelClient::build(
+            vec![url(&set.sentinel)],
+            SERVICE.to_owned(),
+            Some(node),
+            Master,
+        )
+        .unwrap()
+    };
+
+    let store = RedisKeyValue::new(client("right"));
+    store.put("key", b"value").await.unwrap();
+    wait_for(&set.primary, "INFO keyspace", "db3:keys=1").await;
+
+    becomes(RedisCheck::new(client("wrong")), Unhealthy, "WRONGPASS").await;
 }
