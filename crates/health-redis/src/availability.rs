@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use health_connection::{Assessment, DatabaseRole, ErrorKind, ServerError};
+use health_connection::{Assessment, DatabaseRole, ServerError};
 use health_core::Status;
 use redis::{InfoDict, cmd};
 
@@ -200,14 +200,16 @@ fn has(info: &InfoDict, field: &str, value: &str) -> bool {
 pub(crate) fn unless_refused<T>(
     response: Result<T, ServerError>,
 ) -> Result<Option<T>, ServerError> {
-    match response.as_ref().map_err(ServerError::kind) {
-        Err(ErrorKind::Permission | ErrorKind::Code(_)) => Ok(None),
-        _ => response.map(Some),
+    match response {
+        Err(error) if error.is_refused_request() => Ok(None),
+        response => response.map(Some),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use health_connection::ErrorKind;
+
     use super::*;
 
     fn availability(fields: &str) -> Availability {
@@ -217,6 +219,13 @@ mod tests {
             info,
             min_replicas: None,
         }
+    }
+
+    #[test]
+    fn a_failed_login_is_no_refused_command() {
+        let error = || ServerError::new(ErrorKind::Code("SENTINEL".to_owned()));
+        assert_eq!(unless_refused::<()>(Err(error())).unwrap(), None);
+        unless_refused::<()>(Err(error().of_login())).unwrap_err();
     }
 
     #[test]
