@@ -44,12 +44,14 @@ enum Phase {
 }
 
 impl Stops {
-    /// Records a sample.
+    /// Records a sample. A follower that was never seen to replicate also gets its
+    /// `report_interval`, because only its next report can show that it advances.
     pub(crate) fn observe(
         &mut self,
         at: Duration,
         is_stopped: bool,
         tolerance: Duration,
+        report_interval: Duration,
     ) -> StopState {
         match self.phase {
             Phase::Stopped { last_sample } => self.total += at.saturating_sub(last_sample),
@@ -64,12 +66,12 @@ impl Stops {
         }
         if !is_stopped {
             StopState::Running
-        } else if self.total >= tolerance {
-            StopState::Overdue
-        } else if self.has_replicated {
+        } else if self.has_replicated && self.total < tolerance {
             StopState::Tolerated
-        } else {
+        } else if !self.has_replicated && self.total < tolerance.saturating_add(report_interval) {
             StopState::Inherited
+        } else {
+            StopState::Overdue
         }
     }
 
@@ -85,16 +87,18 @@ impl Stops {
 mod tests {
     use super::*;
 
+    const TOLERANCE: Duration = Duration::from_secs(4);
+
     /// Plays one letter for each second: `.` replicating, `s` stopped, `?` no data. Returns the
     /// last state.
-    fn play(seconds: &str) -> StopState {
+    fn play(seconds: &str, report_interval: Duration) -> StopState {
         let mut stops = Stops::default();
         let mut state = StopState::Running;
         for (second, letter) in (0..).zip(seconds.chars()) {
             let at = Duration::from_secs(second);
             match letter {
                 '?' => stops.lose_track(),
-                _ => state = stops.observe(at, letter == 's', Duration::from_secs(4)),
+                _ => state = stops.observe(at, letter == 's', TOLERANCE, report_interval),
             }
         }
         state
@@ -116,7 +120,18 @@ mod tests {
             (".s??????????ss".to_owned(), StopState::Inherited),
             (format!(".sssss.{}s", "?".repeat(60)), StopState::Overdue),
         ] {
-            assert_eq!(play(&seconds), expected, "{seconds}");
+            assert_eq!(play(&seconds, Duration::ZERO), expected, "{seconds}");
+        }
+    }
+
+    #[test]
+    fn only_an_inherited_stop_also_waits_for_the_next_report() {
+        for (seconds, expected) in [
+            ("sssssss", StopState::Inherited),
+            ("ssssssss", StopState::Overdue),
+            (".sssss", StopState::Overdue),
+        ] {
+            assert_eq!(play(seconds, Duration::from_secs(3)), expected, "{seconds}");
         }
     }
 }

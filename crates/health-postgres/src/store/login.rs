@@ -45,15 +45,46 @@ impl LoginMonitor {
         let rejections = Arc::clone(&self.rejections);
         login.start(async move {
             let login = within(now + CONNECT_TIMEOUT, Stage::Connect, connector.login()).await;
-            let mut rejections = lock(&rejections);
-            let Err(error) = login.flatten().map_err(ServerError::of_login) else {
-                return rejections.reset();
-            };
-            // The store's own connections may be the last ones that the limit allows.
-            if error.is_rejected_login() && *error.kind() != ErrorKind::TooManyConnections {
-                rejections.record(&error, now);
-                rejections.log_once(NAME);
-            }
+            record_login(&mut lock(&rejections), login.flatten());
         });
+    }
+}
+
+fn record_login(rejections: &mut RejectedLogins, login: Result<(), ServerError>) {
+    let Err(error) = login.map_err(ServerError::of_login) else {
+        return rejections.reset();
+    };
+    // The store's own connections may be the last ones that the limit allows.
+    if error.is_rejected_login() && *error.kind() != ErrorKind::TooManyConnections {
+        rejections.record(&error, now());
+        rejections.log_once(NAME);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use health_testkit::log::Log;
+
+    use super::*;
+
+    #[test]
+    fn a_rejection_is_logged_again_only_after_a_successful_login() {
+        use ErrorKind::{Credentials, Refused, TooManyConnections};
+        let log = Log::default();
+        let _capture = log.capture();
+        let mut rejections = RejectedLogins::default();
+
+        for (login, warnings) in [
+            (Err(Refused), 0),
+            (Err(TooManyConnections), 0),
+            (Err(Credentials), 1),
+            (Err(Refused), 1),
+            (Err(Credentials), 1),
+            (Ok(()), 1),
+            (Err(Credentials), 2),
+        ] {
+            record_login(&mut rejections, login.clone().map_err(ServerError::new));
+            assert_eq!(log.lines_with("still work").len(), warnings, "{login:?}");
+        }
     }
 }
