@@ -160,8 +160,8 @@ mod tests {
             let connection = Arc::new(());
             let held = Arc::clone(&connection);
             let work = async move {
-                let _held = held;
                 pending::<()>().await;
+                drop(held);
             };
 
             let run = async {
