@@ -325,30 +325,34 @@ async fn send_pings(pool: Arc<dyn Pool>, sender: watch::Sender<State>) {
             continue;
         }
 
-        while in_pool
-            .try_join_next()
-            .or_else(|| in_pooler.try_join_next())
-            .is_some()
-        {}
-        let ping = |finding| {
-            ping(
-                Arc::clone(&pool),
-                sender.clone(),
-                FullPool { finding, ..full },
-            )
-        };
-        match full.finding {
-            Finding::Queued if in_pooler.is_empty() => _ = in_pooler.spawn(ping(Finding::Queued)),
-            _ if in_pool.len() >= MAX_PINGS => {}
-            // If the pool was already full, its pings continue as in an outage.
-            Finding::Queued if in_pool.is_empty() => {}
-            Finding::Queued => _ = in_pool.spawn(ping(Finding::PoolFull)),
-            finding => _ = in_pool.spawn(ping(finding)),
+        while in_pool.try_join_next().is_some() {}
+        while in_pooler.try_join_next().is_some() {}
+        let is_queued = full.finding == Finding::Queued;
+        if is_queued && in_pooler.is_empty() {
+            in_pooler.spawn(ping(Arc::clone(&pool), sender.clone(), full));
+        } else if adds_ping(in_pool.len(), is_queued, pool.has_idle_connection()) {
+            let finding = if is_queued {
+                Finding::PoolFull
+            } else {
+                full.finding
+            };
+            let full = FullPool { finding, ..full };
+            in_pool.spawn(ping(Arc::clone(&pool), sender.clone(), full));
         }
         // Without jitter, the pings could always miss the moments at which a periodic load frees
         // its connections.
         let interval = receiver.borrow().ping_interval();
         sleep(interval.mul_f64(0.5 + fastrand::f64())).await;
+    }
+}
+
+/// Whether another ping joins those that are `waiting` in the pool.
+fn adds_ping(waiting: usize, is_queued: bool, has_idle_connection: bool) -> bool {
+    match waiting {
+        // Behind a pooler's queue, as in an outage, only the pings of a full pool continue.
+        0 => !is_queued,
+        // A pool with an idle connection has no queue, and slow pings would use up its connections.
+        _ => waiting < MAX_PINGS && !has_idle_connection,
     }
 }
 
@@ -654,6 +658,21 @@ mod tests {
             }
             assert_eq!(pool.0.pings.load(Relaxed), pings, "{queue} s");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_pings_take_only_one_connection_of_a_pool_that_has_idle_ones() {
+        let pool = Arc::new(Pooler(Queue::default()));
+        *lock(&pool.0.delay) = Duration::from_secs(4);
+        let monitor = PoolMonitor::new(Some(pool.clone()));
+        monitor.state.send_modify(|state| {
+            let failure = (ServerError::new(FULL), Finding::PoolFull);
+            state.record_failure(failure, RUN, clock::now());
+        });
+
+        monitor.start_pings();
+        sleep(Duration::from_secs(39)).await;
+        assert!((7..=10).contains(&pool.0.pings.load(Relaxed)));
     }
 
     #[tokio::test(start_paused = true)]
