@@ -16,8 +16,8 @@
 //! gave up after a run's timeout would never reach its front, so one ping waits there for the whole
 //! progress timeout.
 //!
-//! A pool that cannot grow because the server rejects logins counts as full, for at most 30 minutes
-//! in a row. A rejection does not prove that the server works: a pooler rejects logins even while
+//! A pool that cannot grow because the server rejects logins counts as full, during the grace
+//! period. A rejection does not prove that the server works: a pooler rejects logins even while
 //! its server is down. So the check also needs a response on one of the pool's connections:
 //!
 //! | the login is rejected, and | a run or a ping must have had a response |

@@ -31,7 +31,8 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(5);
 /// [`RedisCheck`](crate::RedisCheck) is only degraded while the other shards work.
 ///
 /// If the server rejects a login that a run needs, as for another shard, the check is degraded
-/// while an open connection responds, and unhealthy after 30 minutes.
+/// while an open connection responds, and unhealthy after the
+/// [grace period](health_checks::server#rejected-logins).
 #[derive(Debug)]
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisKeyValue {

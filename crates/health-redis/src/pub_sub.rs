@@ -25,7 +25,8 @@ use crate::error::{adapter_error, extra_login_error, server_error};
 /// requires; dropping the subscription closes it. In a cluster, both use the node of the URL.
 ///
 /// If the server rejects the login of a subscription, the check is degraded while the connection
-/// for publishing responds, and unhealthy after 30 minutes.
+/// for publishing responds, and unhealthy after the
+/// [grace period](health_checks::server#rejected-logins).
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisPubSub {
     connector: Arc<Connector>,

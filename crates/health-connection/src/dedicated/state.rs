@@ -6,7 +6,7 @@
 //! | the login finds | the old connections stay |
 //! |---|---|
 //! | a limit of connections | until a login works |
-//! | a rejection | for 30 minutes |
+//! | a rejection | for the grace period in `rejection.rs` |
 //! | a slow or unreachable server | for two more minutes |
 //! | an outage | no longer |
 

@@ -62,8 +62,8 @@ impl ConnectionSource {
     /// The first query opens the connection. The source replaces it when it has ended, and also
     /// once a minute, to test that logins still work. If the server is at its connection limit, the
     /// source keeps the old one. If the server rejects the login, as after a changed password, the
-    /// source logs a warning and keeps the old connection for 30 minutes. A check is degraded
-    /// during that time.
+    /// source logs a warning and keeps the old connection for the
+    /// [grace period](health_checks::server#rejected-logins). A check is degraded during that time.
     ///
     /// The server sees the connection as `health-check` unless the configuration has an
     /// `application_name`. Host names are resolved on a dedicated thread, so that a resolver that
