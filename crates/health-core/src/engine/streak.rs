@@ -77,8 +77,10 @@ impl FailureStreak {
         self.timeout(spec) < spec.timeout && has_timed_out && !run.has_hung(spec)
     }
 
-    /// Whether a failed `run` reaches the threshold. A run that has hung for the time of the
-    /// remaining ones does, unless it is the first failure.
+    /// Whether a failed `run` reaches the threshold.
+    ///
+    /// A hung run can reach it early: once the failures have lasted as long as the required number
+    /// of quick runs would take. The first failure never reaches it.
     pub(super) fn is_confirmed_by(self, spec: &Spec, run: EndedRun) -> bool {
         let (Some(since), Some(step)) = (self.since, step(spec)) else {
             return false;
