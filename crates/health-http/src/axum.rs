@@ -1,6 +1,8 @@
-//! Mounts health in an [axum](https://docs.rs/axum) application: see [`RouterExt::with_health`].
+//! Serves health in an [axum](https://docs.rs/axum) application: see [`serve`].
 
-use std::collections::BTreeSet;
+mod paths;
+mod serve;
+mod stop;
 
 use ::axum::Router;
 use ::axum::extract::{MatchedPath, Request};
@@ -8,46 +10,11 @@ use ::axum::routing::any_service;
 use tower::util::MapRequestLayer;
 use tower_layer::Layer;
 
+use self::paths::paths;
+pub use self::serve::serve;
+pub use self::stop::Stop;
 use crate::drain::DrainLayer;
 use crate::service::HealthService;
-
-/// The built-in paths of a [`HealthService`].
-const PATHS: [&str; 34] = [
-    "/health",
-    "/health/ready",
-    "/health/readiness",
-    "/health/live",
-    "/health/liveness",
-    "/health/startup",
-    "/health/started",
-    "/ready",
-    "/readyz",
-    "/live",
-    "/livez",
-    "/healthz",
-    "/startup",
-    "/startupz",
-    "/health/",
-    "/healthz/",
-    "/readyz/",
-    "/livez/",
-    "/startupz/",
-    "/health/checks",
-    "/health/checks/{name}",
-    "/health/groups/{name}",
-    "/health/history/{name}",
-    "/health/summary",
-    "/health/cluster",
-    "/health/extensions/{name}",
-    "/health/events",
-    "/health/ui",
-    "/health/ui/",
-    "/health/ui/state",
-    "/metrics",
-    "/actuator/health",
-    "/actuator/health/{name}",
-    "/actuator/health/{group}/{name}",
-];
 
 /// Adds [`with_health`](Self::with_health) to axum's [`Router`].
 ///
@@ -56,14 +23,13 @@ pub trait RouterExt: sealed::Sealed {
     /// Adds the [health endpoints](crate), and prepares the application's routes for a graceful
     /// shutdown, as [`DrainLayer`] does.
     ///
-    /// Pass `&health` to serve `/health` and the probes, which then show only the status. Pass a
-    /// [`HealthService::builder`] to set a prefix or a token, or to show the details.
+    /// Use it for a router that [`serve`] does not run: in a test, on a separate port, or in a
+    /// service without `health-shutdown`. `endpoints` is the same as for `serve`.
     ///
     /// Call this last, after the routes, the layers and the `fallback`. Like [`Router::layer`], it
-    /// drains only the routes that the router already has. So
-    /// `app.merge(Router::new().with_health(..))` serves the endpoints, but does not drain the
-    /// routes of `app`. The router's existing layers, such as authentication, do not apply to the
-    /// health endpoints. `with_state` may come before or after this call.
+    /// drains only the routes that the router already has. The router's existing layers, such as
+    /// authentication, do not apply to the health endpoints. `with_state` may come before or after
+    /// this call.
     ///
     /// Until `health-shutdown`'s startup tasks have succeeded, the application's routes respond
     /// with 503 and `Retry-After`. The paths of the probes are exempt, with or without the prefix,
@@ -125,21 +91,12 @@ impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {
         // separately.
         let mut router = self.layer((drain.clone(), warn));
         for path in paths(&service) {
-            if service.is_mounted_at(&path) {
-                // Unlike `get_service`, this yields to a `GET` route of the application instead of
-                // panicking.
-                router = router.route(&path, any_service(drain.layer(service.clone())));
-            }
+            // Unlike `get_service`, this yields to a `GET` route of the application instead of
+            // panicking.
+            router = router.route(&path, any_service(drain.layer(service.clone())));
         }
         router
     }
-}
-
-/// The paths that `service` may serve. A custom path may repeat a built-in one, and axum accepts
-/// each only once.
-fn paths(service: &HealthService) -> BTreeSet<String> {
-    let built_in = PATHS.map(|path| format!("{}{path}", service.prefix()));
-    service.custom_paths().cloned().chain(built_in).collect()
 }
 
 /// Warns if a request for an endpoint has reached a route of the application.

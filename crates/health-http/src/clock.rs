@@ -6,7 +6,7 @@
 )]
 
 /// tokio's monotonic clock, which tests can pause.
-#[cfg(feature = "server")]
+#[cfg(any(feature = "axum", feature = "server", feature = "tonic"))]
 pub(crate) fn now() -> tokio::time::Instant {
     tokio::time::Instant::now()
 }

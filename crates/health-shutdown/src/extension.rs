@@ -8,6 +8,7 @@ use health_core::integration::{ExtensionState, lock, to_f64};
 use health_core::model::Phase;
 
 use crate::report::ShutdownReport;
+use crate::server::client_wait;
 use crate::state::Inner;
 
 pub(crate) const NAME: &str = "shutdown";
@@ -49,6 +50,11 @@ impl Extension for ShutdownExtension {
                 "Time since the shutdown began.",
             )
             .value(elapsed.as_secs_f64()),
+            Metric::gauge(
+                "health_shutdown_client_wait_seconds",
+                "Time in which the shutdown waited only for silent clients.",
+            )
+            .value(report.map_or_default(client_wait).as_secs_f64()),
             Metric::gauge("health_shutdown_steps_left", "Steps that have not ended.")
                 .value(steps_left as f64),
             Metric::counter(

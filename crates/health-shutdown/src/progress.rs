@@ -82,11 +82,12 @@ impl ShutdownProgress {
         Some((step.name.clone(), step.elapsed?))
     }
 
-    /// Whether the step of a server was aborted, which leaves its connections open.
+    /// Whether the step of a server was aborted that does not own its connections, which then stay
+    /// open.
     pub(crate) fn has_aborted_server(&self) -> bool {
         let report = lock(&self.report);
         let mut servers = report.steps.iter().filter(|step| step.is_server());
-        servers.any(|server| server.result == Some(StepResult::Aborted))
+        servers.any(|server| server.result == Some(StepResult::Aborted) && server.silence.is_none())
     }
 
     /// Changes the report. The closure also gets the time since the beginning.

@@ -4,10 +4,11 @@ mod thread;
 
 use std::panic::resume_unwind;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
 
-use health_core::integration::{catch_panic, emit};
+use health_core::integration::{ServerStop, catch_panic, emit};
 use health_core::model::Phase;
 use health_core::worker::TaskOutput;
 use tokio::runtime::Handle;
@@ -15,9 +16,9 @@ use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOw
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::task_result;
-use crate::report::{Failure, Reason};
+use crate::report::{Failure, Reason, ShutdownReport};
 use crate::state::Inner;
-use crate::step::Step;
+use crate::step::{Step, StepContext};
 
 const SIGNAL_IGNORED: &str = "a server ignores `stop`, so a shutdown will lose requests; \
                               pass `stop` to its graceful shutdown, or use `serve_actix` for actix-web";
@@ -26,12 +27,15 @@ const ENDED_TOO_EARLY: &str = "the server ended before it was asked to stop taki
 
 /// A future that completes when a server must stop accepting requests.
 ///
-/// Pass it to the server's graceful shutdown, such as axum's `with_graceful_shutdown`. It completes
-/// after the drain delay, when [`Phase::StopIntake`] begins. It is cancel safe.
+/// `health-http`'s `serve` for axum and tonic takes it by itself. Pass it to the graceful shutdown
+/// of any other server. It completes after the drain delay, when [`Phase::StopIntake`] begins. It
+/// is cancel safe.
 #[derive(Debug)]
 #[must_use = "pass it to the server's graceful shutdown"]
 pub struct StopSignal {
     stopped: Pin<Box<WaitForCancellationFutureOwned>>,
+    /// Set when the step that waits for the server has begun.
+    step: Arc<OnceLock<StepContext>>,
     /// Reports that the server has dropped the signal.
     _dropped: DropGuard,
 }
@@ -44,6 +48,41 @@ impl Future for StopSignal {
     }
 }
 
+impl ServerStop for StopSignal {
+    fn deadline(&self) -> Option<Instant> {
+        self.step.get().map(StepContext::deadline)
+    }
+
+    fn record_silence(&self, silence: Duration) {
+        if let Some(cx) = self.step.get() {
+            cx.progress
+                .update_step(cx.step, |step, _| step.silence = Some(silence));
+        }
+    }
+
+    fn record_note(&self, note: &str) {
+        if let Some(cx) = self.step.get() {
+            cx.progress(note.to_owned());
+        }
+    }
+}
+
+/// For how long the shutdown has waited for nothing but silent clients.
+pub(crate) fn client_wait(report: &ShutdownReport) -> Duration {
+    let mut end = Duration::ZERO;
+    let mut end_of_work = Duration::ZERO;
+    for step in &report.steps {
+        if step.phase == Phase::DrainInFlight
+            && let (Some(started), Some(elapsed)) = (step.started, step.elapsed)
+        {
+            let work = elapsed.saturating_sub(step.silence.unwrap_or_default());
+            end = end.max(started + elapsed);
+            end_of_work = end_of_work.max(started + work);
+        }
+    }
+    end.saturating_sub(end_of_work)
+}
+
 /// Starts the server, and adds the step that waits for it.
 pub(crate) fn spawn<S, E>(
     shutdown: &Arc<Inner>,
@@ -54,7 +93,9 @@ pub(crate) fn spawn<S, E>(
     S: IntoFuture<Output: TaskOutput<E>, IntoFuture: Send + 'static>,
 {
     let dropped = CancellationToken::new();
+    let context = Arc::new(OnceLock::new());
     let signal = StopSignal {
+        step: Arc::clone(&context),
         stopped: Box::pin(shutdown.intake_closed.clone().cancelled_owned()),
         _dropped: dropped.clone().drop_guard(),
     };
@@ -98,7 +139,8 @@ pub(crate) fn spawn<S, E>(
     }));
 
     let running = task.abort_handle();
-    let mut step = Step::new(name, |_| async {
+    let mut step = Step::new(name, |cx| async move {
+        let _ = context.set(cx);
         match task.await? {
             Ok(result) => Ok(result?),
             Err(panic) => resume_unwind(Box::new(panic)),

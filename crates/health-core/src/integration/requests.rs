@@ -1,5 +1,7 @@
 //! Tracks the application's requests: a middleware counts them, and the shutdown waits for them.
 
+use std::time::{Duration, Instant};
+
 use tokio::sync::watch;
 
 use crate::health::Health;
@@ -27,6 +29,19 @@ impl RequestGuard {
 /// startup, so that a middleware can tell them from the application's responses.
 #[derive(Clone, Copy, Debug)]
 pub struct HealthResponse;
+
+/// Completes when a server must stop taking requests. `health-shutdown` implements it for the
+/// servers of `health-http` that own their connections.
+pub trait ServerStop: Future<Output = ()> + Send + Unpin + 'static {
+    /// When the time for the requests ends, or `None` until the shutdown waits for them.
+    fn deadline(&self) -> Option<Instant>;
+
+    /// Records for how long the server has now been waiting only for silent clients.
+    fn record_silence(&self, silence: Duration);
+
+    /// Adds a note to the server's step in the report.
+    fn record_note(&self, note: &str);
+}
 
 /// Waits until each counted [`RequestGuard`] is dropped. Cancel safe.
 pub async fn requests_finished(health: &Health) {

@@ -1,0 +1,159 @@
+//! The bodies of a request and of its response, which tell their connection what they wait for.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use http::{Response, StatusCode, Version};
+use http_body::{Body, Frame, SizeHint};
+
+use super::state::{Count, Kind, State};
+
+/// The largest piece of a response that HTTP/2 gets at once. The progress of a download is visible
+/// only when a piece has been written.
+const MAX_PIECE: usize = 64 << 10;
+
+/// A request body that counts while it waits for the client.
+pub(crate) struct Upload<B> {
+    body: B,
+    state: Arc<State>,
+    waiting: Option<Count>,
+}
+
+impl<B> Upload<B> {
+    pub(crate) fn new(body: B, state: &Arc<State>) -> Self {
+        Self {
+            body,
+            state: Arc::clone(state),
+            waiting: None,
+        }
+    }
+}
+
+impl<B: Body + Unpin> Body for Upload<B> {
+    type Data = B::Data;
+    type Error = B::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
+        let next = Pin::new(&mut self.body).poll_frame(cx);
+        if next.is_ready() {
+            self.waiting = None;
+            self.state.moved();
+        } else if self.waiting.is_none() {
+            self.waiting = Some(Count::new(&self.state, Kind::Receiving));
+        }
+        next
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+/// A response body that keeps its request in flight.
+pub(crate) struct Download<B> {
+    body: B,
+    request: Count,
+    is_http1: bool,
+    /// The part of the last frame that HTTP/2 has yet to get.
+    rest: Bytes,
+}
+
+impl<B> Download<B> {
+    /// Wraps the body of the response to `request`, which had this `version`.
+    pub(crate) fn wrap(
+        response: Response<B>,
+        mut request: Count,
+        version: Version,
+    ) -> Response<Self> {
+        let is_http1 = version < Version::HTTP_2;
+        if is_http1 {
+            let is_upgraded = response.status() == StatusCode::SWITCHING_PROTOCOLS;
+            request.state.responds_in_http1(is_upgraded);
+        } else {
+            request.state.sent_http2_data();
+        }
+
+        request.change(Kind::Sending);
+        response.map(|body| Self {
+            body,
+            request,
+            is_http1,
+            rest: Bytes::new(),
+        })
+    }
+
+    /// The next piece for HTTP/2, which counts until it has been written.
+    ///
+    /// hyper drops the body once its last frame is queued, and flow control blocks no write. So
+    /// nothing else shows that the response is still being sent.
+    fn next_piece(&mut self) -> Bytes {
+        Bytes::from_owner(Piece {
+            data: self.rest.split_to(self.rest.len().min(MAX_PIECE)),
+            count: Count::new(&self.request.state, Kind::Sending),
+        })
+    }
+}
+
+impl<B: Body<Data = Bytes> + Unpin> Body for Download<B> {
+    type Data = Bytes;
+    type Error = B::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
+        if !self.rest.is_empty() {
+            return Poll::Ready(Some(Ok(Frame::data(self.next_piece()))));
+        }
+
+        let next = Pin::new(&mut self.body).poll_frame(cx);
+        self.request.change(match next {
+            Poll::Pending => Kind::Working,
+            Poll::Ready(_) => Kind::Sending,
+        });
+        if self.is_http1 {
+            return next;
+        }
+
+        Poll::Ready(ready!(next).map(|frame| {
+            Ok(frame?.map_data(|data| {
+                self.rest = data;
+                self.next_piece()
+            }))
+        }))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.rest.is_empty() && self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint() + SizeHint::with_exact(self.rest.len() as u64)
+    }
+}
+
+struct Piece {
+    data: Bytes,
+    count: Count,
+}
+
+impl AsRef<[u8]> for Piece {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+impl Drop for Piece {
+    fn drop(&mut self) {
+        self.count.state.sent_http2_data();
+    }
+}
