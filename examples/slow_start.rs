@@ -13,7 +13,7 @@ use std::{env, io};
 use axum::{Router, routing::get};
 use health_core::Health;
 use health_core::integration::{HumanDuration, duration};
-use health_http::{HealthService, axum::RouterExt};
+use health_http::HealthService;
 use health_shutdown::Shutdown;
 use tokio::net::TcpListener;
 
@@ -30,17 +30,15 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
         Ok(())
     })?;
 
-    let app = Router::new()
-        .route("/users", get(|| async { "alice, bob" }))
-        .with_health(HealthService::builder(&health).details());
+    let app = Router::new().route("/users", get(|| async { "alice, bob" }));
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
     println!("listening on http://{address}");
     println!("try: curl -i http://{address}/users");
     println!("page: http://{address}/health/ui");
-    let report = shutdown
-        .serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop))
-        .await;
+    let endpoints = HealthService::builder(&health).details();
+    let server = health_http::axum::serve(listener, app, endpoints);
+    let report = shutdown.serve(server).await;
     Ok(report.exit_process())
 }
 

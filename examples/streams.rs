@@ -1,6 +1,6 @@
 //! Server-sent events and a WebSocket that end in a shutdown.
 //!
-//! - `/news` rarely sends an event, and needs no shutdown code. In a shutdown, `with_health` cuts
+//! - `/news` rarely sends an event, and needs no shutdown code. In a shutdown, `serve` cuts
 //!   off an idle event stream that was requested with `GET`, and a browser then reconnects.
 //! - `/ticks` is never idle, so it ends its own stream when `streams_closed` completes.
 //! - `/echo` is a WebSocket. It sends a close frame, and the shutdown waits for that.
@@ -17,16 +17,10 @@ use axum::response::{IntoResponse, Response};
 use axum::{Router, routing::get};
 use futures_util::{Stream, StreamExt, stream};
 use health_core::Health;
-use health_http::axum::RouterExt;
-use health_shutdown::{CancellationToken, Phase, Shutdown, Step, TaskTracker};
+use health_http::axum::Stop;
+use health_shutdown::Shutdown;
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
-
-#[derive(Clone)]
-struct App {
-    health: Health,
-    sockets: TaskTracker,
-}
 
 #[tokio::main]
 async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
@@ -38,27 +32,19 @@ async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     let health = Health::new();
     let shutdown = Shutdown::new(&health)?;
 
-    // axum's graceful shutdown does not wait for WebSockets, so a shutdown step waits for them.
-    let sockets = TaskTracker::new();
-    let wait = Step::tasks("websockets", CancellationToken::new(), sockets.clone());
-    shutdown.add_step(Phase::StopServices, wait)?;
-
     let app = Router::new()
         .route("/news", get(news))
         .route("/ticks", get(ticks))
         .route("/echo", get(echo))
-        .with_health(&health)
-        .with_state(App { health, sockets });
+        .with_state(health.clone());
     let listener = TcpListener::bind(address)
         .await
         .map_err(|error| format!("cannot listen on {address}: {error}"))?;
     let address = listener.local_addr()?;
     println!("listening on http://{address}");
     println!("try: curl -N http://{address}/ticks");
-    let server = axum::serve(listener, app);
-    let report = shutdown
-        .serve(|stop| server.with_graceful_shutdown(stop))
-        .await;
+    let server = health_http::axum::serve(listener, app, &health);
+    let report = shutdown.serve(server).await;
     Ok(report.exit_process())
 }
 
@@ -66,8 +52,8 @@ async fn news() -> impl IntoResponse {
     Sse::new(every(Duration::from_mins(1))).keep_alive(KeepAlive::default())
 }
 
-async fn ticks(State(app): State<App>) -> impl IntoResponse {
-    Sse::new(every(Duration::from_millis(500)).take_until(app.health.streams_closed()))
+async fn ticks(State(health): State<Health>) -> impl IntoResponse {
+    Sse::new(every(Duration::from_millis(500)).take_until(health.streams_closed()))
 }
 
 /// Numbered events with a pause between them.
@@ -80,16 +66,15 @@ fn every(pause: Duration) -> impl Stream<Item = Result<Event, Infallible>> {
     })
 }
 
-async fn echo(State(app): State<App>, upgrade: WebSocketUpgrade) -> Response {
-    let open = app.sockets.token();
+/// The shutdown waits for the socket until `stop` is dropped.
+async fn echo(upgrade: WebSocketUpgrade, stop: Stop) -> Response {
     upgrade.on_upgrade(|mut socket| async move {
         // This also cancels a reply. If a message must not be lost, cancel only `recv`, as
         // `docs/axum.md` does.
         tokio::select! {
             () = echo_messages(&mut socket) => {}
-            () = app.health.streams_closed() => close(&mut socket).await,
+            () = stop.requested() => close(&mut socket).await,
         }
-        drop(open);
     })
 }
 

@@ -20,7 +20,7 @@ use health_http::{HealthServer, HealthServiceBuilder};
 use health_lag::LagMonitor;
 use health_shutdown::{Phase, ShutdownReport, Step};
 #[cfg(feature = "grpc")]
-use tonic::transport::{Server, server::TcpIncoming};
+use tonic::transport::server::TcpIncoming;
 
 use flags::{Flags, Log};
 
@@ -77,10 +77,10 @@ async fn run(flags: &Flags) -> Result<ShutdownReport, Box<dyn Error>> {
         let incoming = TcpIncoming::bind(address)
             .map_err(|error| format!("cannot listen on {address}: {error}"))?
             .with_nodelay(Some(true));
-        let server = Server::builder().add_service(health_grpc::HealthService::new(&health));
-        shutdown.spawn_server("grpc", |stop| {
-            server.serve_with_incoming_shutdown(incoming, stop)
-        })?;
+        let server = health_http::tonic::serve(incoming, &health, |mut server| {
+            Ok(server.add_service(health_grpc::HealthService::new(&health)))
+        });
+        shutdown.spawn_server("grpc", server)?;
     }
     let server = bind(flags, &health)?.serve()?;
     worker::start(&health)?;

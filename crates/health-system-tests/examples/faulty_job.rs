@@ -12,7 +12,6 @@ use axum::Router;
 use health_cluster::{Cluster, Job};
 use health_core::{BoxError, Health};
 use health_http::HealthService;
-use health_http::axum::RouterExt;
 use health_postgres::PostgresStore;
 use health_shutdown::Shutdown;
 use sqlx::PgPool;
@@ -37,11 +36,10 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
     let job = Job::every("cleanup", period, move |_| cleanup(pool.clone()));
     cluster.spawn_job(job.timeout(Duration::from_mins(10)))?;
 
-    let app = Router::new().with_health(HealthService::builder(&health).details());
-    let server = axum::serve(listener, app);
-    let report = shutdown
-        .serve(|stop| server.with_graceful_shutdown(stop))
-        .await;
+    let app = Router::new();
+    let endpoints = HealthService::builder(&health).details();
+    let server = health_http::axum::serve(listener, app, endpoints);
+    let report = shutdown.serve(server).await;
     Ok(report.exit_process())
 }
 

@@ -1,5 +1,10 @@
 //! Compiles the code in `docs/`: each page below is a documentation test.
 
+// It needs `health-http`, on which its own crate must not depend.
+#[doc = include_str!("../../health-shutdown/README.md")]
+#[cfg(doctest)]
+pub mod shutdown_readme {}
+
 #[doc = include_str!("../../../docs/actix.md")]
 #[cfg(doctest)]
 pub mod actix {}

@@ -55,11 +55,11 @@ pub(crate) const MEMORY: Figure = figure("probes and shutdown: added memory", 2.
 pub(crate) const IDLE: Figure = figure("idle, 100 checks every 10 s: CPU", 0.05, "% of a core");
 pub(crate) const READY: Figure = figure("/ready ÷ guarded hyper, instructions", 1.5, "×");
 pub(crate) const REQUEST: Figure = figure(
-    "a request behind `with_health` ÷ plain axum, instructions",
+    "a request through `serve` ÷ plain axum, instructions",
     1.25,
     "×",
 );
-pub(crate) const FRESH_REQUEST: Figure = without_budget(REQUEST.title, "×");
+pub(crate) const FRESH_REQUEST: Figure = figure(REQUEST.title, 1.1, "×");
 pub(crate) const FAILURE: Figure = figure("1,000 checks fail at once: CPU", 100.0, "ms");
 pub(crate) const METRICS: Figure = figure("/metrics of 1,000 checks", 25.0, "ms");
 pub(crate) const LAG_SAMPLE: Figure = figure("a sample of replication lag", 1.0, "µs");

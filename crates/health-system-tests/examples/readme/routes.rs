@@ -5,7 +5,7 @@ use std::future::pending;
 use std::hint::black_box;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
@@ -35,6 +35,8 @@ pub(crate) fn routes(pool: PgPool, jobs: Option<Sender<String>>) -> Router {
         .route("/answer", any(async || Sse::new(answer())))
         .route("/answer/open", get(async || guide::keep_open(answer())))
         .route("/download", get(download))
+        .route("/upload", post(async |_: Bytes| DONE))
+        .route("/file", get(async || vec![0_u8; 32 << 20]))
         .route("/news", any(news))
         .route("/report", get(report))
         .route("/compute", get(async || compute()))

@@ -32,6 +32,7 @@ mod readme;
 mod recovery;
 mod saved_state;
 mod secrets;
+mod serve;
 mod shutdown_guide;
 mod startup;
 mod stored_formats;

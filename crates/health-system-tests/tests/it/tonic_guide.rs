@@ -4,10 +4,9 @@ use std::sync::Mutex;
 
 use futures_util::stream::{self, BoxStream, StreamExt};
 use health_core::Health;
-use health_http::DrainLayer;
 use health_shutdown::Shutdown;
 use tokio::time::{Duration, sleep};
-use tonic::transport::{Endpoint, Server, server::TcpIncoming};
+use tonic::transport::{Endpoint, server::TcpIncoming};
 use tonic::{Code, Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
@@ -65,10 +64,10 @@ async fn stop_during_stream(
     let shutdown = shutdown.install().unwrap();
     let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap();
     let endpoint = Endpoint::new(format!("http://{}", incoming.local_addr().unwrap())).unwrap();
-    let server = Server::builder()
-        .layer(DrainLayer::new(health))
-        .add_service(service);
-    let server = shutdown.serve(|stop| server.serve_with_incoming_shutdown(incoming, stop));
+    let server = health_http::tonic::serve(incoming, health, |mut server| {
+        Ok(server.add_service(service))
+    });
+    let server = shutdown.serve(server);
     let client = async {
         let mut client = HealthClient::new(endpoint.connect().await.unwrap());
         let response = client

@@ -1,4 +1,4 @@
-//! An axum application with trivial handlers, with or without `with_health`.
+//! An axum application with trivial handlers, served by axum or by us.
 #![allow(clippy::print_stdout, reason = "it prints its address")]
 
 use anyhow::Result;
@@ -7,7 +7,7 @@ use axum::middleware::{Next, from_fn};
 use axum::{Router, routing::get};
 use clap::Parser;
 use health_core::Health;
-use health_http::axum::RouterExt;
+use health_shutdown::Shutdown;
 use tokio::net::TcpListener;
 
 #[derive(Parser)]
@@ -18,7 +18,7 @@ struct Flags {
     /// The number of layers that only pass the request on
     #[arg(long, default_value_t = 0)]
     layers: u32,
-    /// Add the health endpoints
+    /// Serve with the health endpoints and the shutdown
     #[arg(long)]
     with_health: bool,
     /// Prepare the routes once, instead of for each connection
@@ -37,13 +37,12 @@ async fn main() -> Result<()> {
     for _ in 0..flags.layers {
         app = app.layer(from_fn(|request: Request, next: Next| next.run(request)));
     }
-    if flags.with_health {
-        health.start()?;
-        app = app.with_health(&health);
-    }
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on http://{}", listener.local_addr()?);
-    if flags.into_make_service {
+    if flags.with_health {
+        let server = health_http::axum::serve(listener, app, &health);
+        let _ = Shutdown::new(&health)?.serve(server).await;
+    } else if flags.into_make_service {
         axum::serve(listener, app.into_make_service()).await?;
     } else {
         axum::serve(listener, app).await?;

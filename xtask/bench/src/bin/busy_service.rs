@@ -8,7 +8,6 @@ use anyhow::Result;
 use axum::{Router, routing::get};
 use clap::Parser;
 use health_core::Health;
-use health_http::axum::RouterExt;
 use health_shutdown::Shutdown;
 use tokio::net::TcpListener;
 
@@ -30,11 +29,9 @@ async fn main() -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let health = Health::new();
-    let server = axum::serve(listener, app.with_health(&health));
+    let server = health_http::axum::serve(listener, app, &health);
     let shutdown = Shutdown::new(&health)?;
-    let report = shutdown
-        .serve(|stop| server.with_graceful_shutdown(stop))
-        .await;
+    let report = shutdown.serve(server).await;
     Ok(report.exit_process())
 }
 

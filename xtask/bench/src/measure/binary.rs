@@ -39,16 +39,15 @@ async fn main() -> std::io::Result<()> {
 }"#;
 
 const OURS: &str = r#"
-use health_http::axum::RouterExt;
 
 #[tokio::main]
 async fn main() -> Result<std::process::ExitCode, Box<dyn std::error::Error>> {
     let health = health_core::Health::new();
     health.register(health_core::check_fn("database", |_| async { true }))?;
     let shutdown = health_shutdown::Shutdown::new(&health)?;
-    let app = axum::Router::new().with_health(&health);
+    let app = axum::Router::new();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
-    let report = shutdown.serve(|stop| axum::serve(listener, app).with_graceful_shutdown(stop)).await;
+    let report = shutdown.serve(health_http::axum::serve(listener, app, &health)).await;
     Ok(report.exit_process())
 }"#;
 

@@ -1,4 +1,4 @@
-//! The instructions of an application's own request behind `with_health`, compared with plain axum.
+//! The instructions of an application's own request through `serve`, compared with plain axum.
 
 use anyhow::Result;
 

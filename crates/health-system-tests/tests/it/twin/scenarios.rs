@@ -43,6 +43,15 @@ pub(super) fn interrupt_jobs(launcher: &Launcher, part: &str, jobs: usize) -> Tr
     Some((service, accepted))
 }
 
+/// A client sends `text`, and then neither sends nor reads anything.
+pub(super) fn interrupt_stuck(launcher: &Launcher, text: &str) -> Traffic {
+    let mut service = launcher.start_with("chain");
+    service.stall(text);
+    let accepted = service.load("POST /jobs", 1, 8);
+    service.signal("TERM");
+    Some((service, accepted))
+}
+
 pub(super) fn one_job(launcher: &Launcher, part: &str) -> Traffic {
     one_request(launcher.start_with(part), "POST /jobs")
 }

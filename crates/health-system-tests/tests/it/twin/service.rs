@@ -181,6 +181,13 @@ impl Service {
         stream
     }
 
+    /// Sends `text` from a client that stays connected.
+    pub(super) fn stall(&mut self, text: &str) {
+        let mut stream = connect(&self.address).unwrap();
+        stream.write_all(text.as_bytes()).unwrap();
+        self.clients.push(stream);
+    }
+
     /// Sends a request, and returns whether the response is complete.
     pub(super) fn request(&self, request: &str) -> bool {
         send(&self.address, request).is_some_and(is_complete)

@@ -1,0 +1,5 @@
+//! `health-http`'s `serve` for axum and tonic.
+
+mod listeners;
+mod paused;
+mod stuck_clients;
