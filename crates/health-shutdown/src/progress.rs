@@ -67,10 +67,7 @@ impl ShutdownProgress {
         report.reason = self.public_reason.clone();
         report.fatal_error = FatalError::default();
         for step in &mut report.steps {
-            // The explanation of an aborted step is ours.
-            if step.result != Some(StepResult::Aborted) {
-                step.error = None;
-            }
+            step.error = step.public_error.take();
         }
         report
     }

@@ -1,6 +1,6 @@
 //! Decides from its attempts whether a worker is working, failing or hung. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 use std::time::Duration;
 
@@ -46,6 +46,16 @@ pub struct Hang {
     pub limit: Duration,
 }
 
+/// An attempt that has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedAttempt {
+    /// What the attempt tried to do.
+    pub action: Action,
+    /// The redacted error. It may contain a secret that redaction cannot recognize, so endpoints
+    /// must not serve it.
+    pub error: String,
+}
+
 /// Identifies an attempt within its worker. A later attempt has a greater id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AttemptId(u64);
@@ -66,8 +76,9 @@ pub(super) struct Attempts {
     changes: u64,
     /// The actions of the running attempts, the newest last.
     running: BTreeMap<AttemptId, Action>,
-    /// The actions whose latest result is a failure.
-    failing: BTreeSet<Action>,
+    /// The actions whose latest result is a failure, each with the value of `changes` at that
+    /// failure, and its error.
+    failing: BTreeMap<Action, (u64, String)>,
 }
 
 impl Attempts {
@@ -78,14 +89,15 @@ impl Attempts {
         id
     }
 
-    pub(super) fn end(&mut self, id: AttemptId, result: AttemptResult) {
+    /// Ends an attempt. `error` is kept only if the attempt has failed.
+    pub(super) fn end(&mut self, id: AttemptId, result: AttemptResult, error: String) {
         self.changes += 1;
         let Some(action) = self.running.remove(&id) else {
             return;
         };
         match result {
             AttemptResult::Succeeded => _ = self.failing.remove(&action),
-            AttemptResult::Failed => _ = self.failing.insert(action),
+            AttemptResult::Failed => _ = self.failing.insert(action, (self.changes, error)),
             AttemptResult::Cancelled => {}
         }
     }
@@ -93,6 +105,15 @@ impl Attempts {
     /// The action of the newest running attempt. Of nested attempts, that is the innermost.
     pub(super) fn newest_action(&self) -> Option<Action> {
         self.running.values().next_back().copied()
+    }
+
+    /// The last failure among the actions that have not succeeded since.
+    pub(super) fn last_failure(&self) -> Option<FailedAttempt> {
+        let (action, (_, error)) = self.failing.iter().max_by_key(|(_, (at, _))| *at)?;
+        Some(FailedAttempt {
+            action: *action,
+            error: error.clone(),
+        })
     }
 }
 
@@ -166,7 +187,7 @@ impl HangDetector {
             let timeout = HumanDuration(timeout);
             problems.push(format!("has been trying to {action} for over {timeout}"));
         }
-        let failures = attempts.failing.iter();
+        let failures = attempts.failing.keys();
         problems.extend(failures.map(|action| format!("failed to {action}")));
         if problems.is_empty() {
             WorkerState::Working
@@ -191,11 +212,12 @@ mod tests {
         let mut beats = 0;
         let mut state = None;
         for event in events.split_whitespace() {
+            let mut end = |result| attempts.end(running.pop().unwrap(), result, String::new());
             match event {
                 "beat" => beats += 1,
-                "ok" => attempts.end(running.pop().unwrap(), AttemptResult::Succeeded),
-                "error" => attempts.end(running.pop().unwrap(), AttemptResult::Failed),
-                "cancel" => attempts.end(running.pop().unwrap(), AttemptResult::Cancelled),
+                "ok" => end(AttemptResult::Succeeded),
+                "error" => end(AttemptResult::Failed),
+                "cancel" => end(AttemptResult::Cancelled),
                 _ if event.starts_with('+') => running.push(attempts.begin(Action(&event[1..]))),
                 ticks => {
                     for _ in 0..=ticks.parse::<u32>().unwrap() {
@@ -255,6 +277,27 @@ mod tests {
         ];
         for (events, expected) in cases {
             assert_eq!(play(events, Duration::from_secs(10)), expected, "{events}");
+        }
+    }
+
+    #[test]
+    fn the_last_failure_is_that_of_an_action_that_has_not_succeeded_since() {
+        use AttemptResult::{Cancelled, Failed, Succeeded};
+        let mut attempts = Attempts::default();
+
+        for (action, result, error, expected) in [
+            ("send", Succeeded, "", None),
+            ("send", Failed, "refused", Some("refused")),
+            ("read", Failed, "locked", Some("locked")),
+            ("send", Failed, "reset", Some("reset")),
+            ("send", Cancelled, "", Some("reset")),
+            ("send", Succeeded, "", Some("locked")),
+            ("read", Succeeded, "", None),
+        ] {
+            let id = attempts.begin(Action(action));
+            attempts.end(id, result, error.to_owned());
+            let last = attempts.last_failure().map(|failure| failure.error);
+            assert_eq!(last.as_deref(), expected, "{action} {result:?}");
         }
     }
 

@@ -12,6 +12,7 @@
     reason = "tests spawn what they stop, and read the paused clock"
 )]
 
+mod aborted_workers;
 mod attempts;
 mod axum;
 mod broken_log;
