@@ -1,18 +1,19 @@
-//! Runs the code of `docs/recipes/batches.md` with a stuck client, invalid rows, and an outage of a
-//! real PostgreSQL.
+//! Runs the code of `docs/recipes/batches.md` with a stuck client, invalid rows, and a real
+//! PostgreSQL. `worker_guide::stops` runs its program through an outage.
 
 use std::future::pending;
 use std::net::SocketAddr;
 
 use axum::Router;
-use health_core::{BoxError, CheckStatus, Health, NodeStatus, Probe};
+use futures_util::future::join_all;
+use health_checks::passive::RateCheck;
+use health_core::{BoxError, Health, NodeStatus, Probe};
 use health_http::axum::RouterExt;
 use health_shutdown::{Phase, Shutdown, ShutdownBuilder, Step, StepResult};
-use health_testkit::harness::{START_LIMIT, WAIT_LIMIT, pass, until_async};
+use health_testkit::harness::{WAIT_LIMIT, pass};
 use health_testkit::log::Log;
 use health_testkit::postgres;
 use health_testkit::server::Server;
-use rustix::process::Signal;
 use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -29,15 +30,9 @@ use tokio::time::{Duration, sleep, timeout};
 mod recipe {
     include!(concat!(env!("OUT_DIR"), "/start_writer.rs"));
 
-    /// The same writer, which lets each batch fill for 60 s.
+    /// The same writer, which lets each batch fill.
     pub(super) mod costly {
-        use long_wait::fill_batch;
-
         include!(concat!(env!("OUT_DIR"), "/filling_writer.rs"));
-
-        mod long_wait {
-            include!(concat!(env!("OUT_DIR"), "/long_wait.rs"));
-        }
     }
 }
 
@@ -239,39 +234,26 @@ async fn the_query_returns_rejected_events_as_they_were_submitted() {
 }
 
 #[tokio::test]
-async fn an_outage_and_invalid_rows_cost_no_event() {
+async fn invalid_rows_cost_no_other_event_of_their_batch() {
     let log = Log::up_to(tracing::Level::ERROR);
     let _capture = log.capture();
-    let mut service = Service::start(recipe::start_writer, |builder| {
-        builder.deadline(START_LIMIT)
-    })
-    .await;
-    service.submit_valid(0..10).await;
-    // The later events wait in the queue, and so share a batch.
-    service.database.stop(Signal::INT);
+    let service = Service::start(recipe::start_writer, |builder| builder).await;
     let too_deep = "[".repeat(60_000);
     let too_long = format!(r#"{{"id":"{too_deep}"}}"#);
     let invalid = [r#"{"id":"\u0000"}"#, "\0", "", "{}", &too_deep, &too_long];
-    for (tens, event) in (1..).zip(invalid) {
-        service.submit(event).await;
-        service.submit_valid(tens * 10..tens * 10 + 10).await;
+    let valid = |id| format!(r#"{{"id":{id}}}"#);
+    let mut batch = Vec::new();
+    for (hundreds, event) in (0..).zip(invalid) {
+        batch.push(event.to_owned());
+        batch.extend((hundreds * 100..hundreds * 100 + 100).map(valid));
     }
     // A repeated event is not an invalid one.
-    service.submit_valid(0..1).await;
-    until_async("a failed attempt", || {
-        service.health.check_state("writer").unwrap().status() == CheckStatus::Degraded
-    })
-    .await;
+    batch.push(valid(0));
 
-    service.shutdown.request("test");
-    let restart = async {
-        // The worker is asked to stop while it retries.
-        sleep(Duration::from_secs(1)).await;
-        service.database.restart();
-    };
-    let (report, ()) = tokio::join!(service.shutdown.run(), restart);
-    assert_eq!(report.exit_code(), 0, "{report}");
-    assert_eq!(service.stored().await, 70);
+    let pool = PgPool::connect_lazy(&postgres::admin_address(service.database.port)).unwrap();
+    let results = RateCheck::new().recorder();
+    recipe::store(&pool, &results, &batch).await.unwrap();
+    assert_eq!(service.stored().await, 600);
     assert_eq!(service.rejected().await, invalid);
     assert_eq!(log.lines_with("an invalid event").len(), invalid.len());
     postgres::end(service.database);
@@ -296,21 +278,34 @@ async fn a_stuck_client_costs_no_event_and_is_named_in_the_report() {
 }
 
 #[tokio::test]
-async fn a_waiting_batch_is_stored_in_a_shutdown_despite_a_stuck_client() {
-    let service = Service::start(recipe::costly::start_writer, |builder| {
-        builder.phase_deadline(Phase::DrainInFlight, Duration::from_secs(1))
-    })
-    .await;
-    let _stuck = service.stuck_client().await;
-    service.submit_valid(0..147).await;
-    assert_eq!(service.stored().await, 0);
+async fn concurrent_requests_share_a_batch_and_get_their_response_once_it_is_stored() {
+    for start_writer in [recipe::start_writer, recipe::costly::start_writer] {
+        let service = Service::start(start_writer, |builder| builder).await;
+        let admin = postgres::admin(service.database.port).await;
 
-    service.shutdown.request("test");
-    tokio::select! {
-        () = service.until_stored(147) => {}
-        report = service.shutdown.run() => panic!("the batch was lost: {report}"),
+        join_all((0..30).map(|id| service.submit_valid(id..id + 1))).await;
+        let counts = "SELECT count(*), count(DISTINCT xmin::text) FROM events";
+        let row = admin.query_one(counts, &[]).await.unwrap();
+        assert_eq!(row.get::<_, i64>(0), 30);
+        assert!(row.get::<_, i64>(1) < 30, "each event had its own insert");
+        postgres::end(service.database);
     }
-    postgres::end(service.database);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_ends_the_wait_for_a_full_batch_despite_a_kept_sender() {
+    let builder = Shutdown::builder(&Health::new()).drain_delay(Duration::ZERO);
+    let shutdown = builder.install().unwrap();
+    let (_kept, mut queue) = mpsc::channel(1);
+    let spawned = shutdown.spawn_worker("writer", WORKER_TIMEOUT, |worker| async move {
+        filling::fill_batch(&worker, &mut queue, &mut vec!["event"]).await;
+    });
+    spawned.unwrap();
+    sleep(Duration::from_millis(100)).await;
+
+    shutdown.request("test");
+    let report = shutdown.run().await;
+    assert_eq!(report.steps[0].elapsed, Some(Duration::ZERO), "{report}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,6 +13,8 @@ use redis::{Commands, Connection};
 use tokio::time::{Duration, sleep, timeout};
 
 use super::{LONG_OUTAGE, WORKER_TIMEOUT, shutdown_without_delay};
+use crate::examples::Example;
+use crate::process::{binary, signal};
 
 mod recipe {
     include!(concat!(env!("OUT_DIR"), "/consume.rs"));
@@ -173,4 +175,38 @@ async fn no_job_is_lost_after_a_quiet_period_or_to_the_last_fetch() {
     let left: Vec<String> = producer.lrange("jobs", 0, -1).unwrap();
     assert_eq!(left, ["second"]);
     assert!(!log.text().contains("failed to"), "{}", log.text());
+}
+
+#[test]
+fn a_replica_with_a_new_name_takes_the_job_of_a_crashed_one_but_not_of_a_slow_one() {
+    let (server, mut producer) = start_redis();
+    let pod = |name: &str| {
+        let mut command = Command::new(binary("workers"));
+        let url = format!("redis://127.0.0.1:{}", server.port);
+        command
+            .arg("redis-list")
+            .env("REDIS_URL", url)
+            .env("POD", name);
+        command
+    };
+    push(&mut producer, "first");
+    let old = Example::start(pod("old").env("HANG", "1"));
+    old.wait_for("took first");
+
+    push(&mut producer, "second");
+    let new = Example::start(&mut pod("new"));
+    new.wait_for("stored second");
+    assert!(!new.output().contains("first"), "{}", new.output());
+
+    // Dropping the process kills it. Its lease then ages by a minute.
+    drop(old);
+    let _expiry: i64 = producer
+        .zincr("jobs:leases", "jobs:taken:old", -60)
+        .unwrap();
+    new.wait_for("stored first");
+
+    signal(&new.child, "TERM");
+    new.assert_clean_exit();
+    let keys: Vec<String> = producer.keys("*").unwrap();
+    assert!(keys.is_empty(), "{keys:?}");
 }
