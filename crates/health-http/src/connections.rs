@@ -152,7 +152,7 @@ impl<K: Eq + Hash + Send + 'static> Drain<K> {
             let activity = state.tick(has_queue, now);
             is_active |= activity.is_active();
             match rules::judge(activity, is_overdue.then_some(ticks)) {
-                Verdict::Keep => state.retry_write(),
+                Verdict::Keep => state.check_waits(),
                 Verdict::Expire => state.wake(),
                 Verdict::Cut => stalled += usize::from(state.cut()),
             }
@@ -199,7 +199,11 @@ impl<K: Eq + Hash + Send + 'static> Drain<K> {
 impl<K: Eq + Hash + Send + 'static> Drop for Drain<K> {
     fn drop(&mut self) {
         let open = self.connections.open();
-        let in_use = open.iter().filter(|state| state.cut()).count();
+        // Counted first, because a cut connection may end at once.
+        let in_use = open.iter().filter(|state| state.is_in_use()).count();
+        for state in open {
+            state.cut();
+        }
         if in_use > 0 {
             emit::warn!("cut off {} still in use", count(in_use));
         }
@@ -210,7 +214,9 @@ impl<K: Eq + Hash + Send + 'static> Drop for Drain<K> {
 /// whether any handler still holds one.
 fn release_sockets(open: &[Arc<State>]) -> bool {
     let (held, others): (Vec<_>, Vec<_>) = open.iter().partition(|state| state.is_held());
-    let released = others.iter().filter(|state| state.release()).count();
+    let released = others.iter().filter(|state| state.release());
+    // The others have ended, and are about to be dropped.
+    let released = released.filter(|state| state.is_upgraded()).count();
     if released > 0 {
         emit::info!("closing {} upgraded without `Stop`", count(released));
     }

@@ -6,9 +6,6 @@ use ::axum::Router;
 
 use crate::service::HealthService;
 
-/// A path that no application has by itself.
-const EXTENSIONS: &str = "/health/extensions/{name}";
-
 /// The built-in paths of a [`HealthService`].
 const PATHS: [&str; 34] = [
     "/health",
@@ -36,7 +33,7 @@ const PATHS: [&str; 34] = [
     "/health/history/{name}",
     "/health/summary",
     "/health/cluster",
-    EXTENSIONS,
+    "/health/extensions/{name}",
     "/health/events",
     "/health/ui",
     "/health/ui/",
@@ -58,5 +55,7 @@ pub(super) fn paths(service: &HealthService) -> BTreeSet<String> {
 /// Whether `router` already has the endpoints, under any prefix. axum lists its routes only in its
 /// `Debug` output.
 pub(super) fn has_endpoints(router: &Router) -> bool {
-    format!("{router:?}").contains(EXTENSIONS)
+    let routes = format!("{router:?}");
+    // These aliases are always served, and no application has both by itself.
+    routes.contains("/startupz/") && routes.contains("/health/started")
 }

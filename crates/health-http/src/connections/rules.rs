@@ -23,7 +23,7 @@ pub(super) struct Activity {
     pub(super) occupation: Occupation,
     /// The ticks since it last had a request, or read or wrote any byte.
     pub(super) quiet_ticks: u32,
-    /// The ticks since the service last worked for it, or a part of a body moved.
+    /// The ticks since a request's handler last worked, or a part of a body moved.
     pub(super) still_ticks: u32,
 }
 
@@ -51,14 +51,11 @@ pub(super) enum Verdict {
 impl Activity {
     /// Whether a request has made progress since the previous tick.
     pub(super) fn is_active(self) -> bool {
-        self.has_request() && self.still_ticks == 0
-    }
-
-    fn has_request(self) -> bool {
-        matches!(
-            self.occupation,
-            Occupation::WaitsForClient | Occupation::Working
-        )
+        match self.occupation {
+            Occupation::Working => true,
+            Occupation::WaitsForClient => self.still_ticks == 0,
+            Occupation::Idle | Occupation::Upgraded => false,
+        }
     }
 }
 

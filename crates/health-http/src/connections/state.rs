@@ -32,7 +32,7 @@ pub(crate) struct State {
     last_http2_data: Mutex<Option<Instant>>,
     /// See [`Activity::quiet_ticks`].
     quiet_ticks: AtomicU32,
-    /// The number of the next tick since the last progress; see [`Activity::still_ticks`].
+    /// See [`Activity::still_ticks`].
     still_ticks: AtomicU32,
 
     should_retry_write: AtomicBool,
@@ -190,7 +190,7 @@ impl State {
         } else {
             self.occupation(now)
         };
-        if occupation == Occupation::Working {
+        if has_queue || self.has_working_handler() {
             self.moved();
         }
 
@@ -208,16 +208,14 @@ impl State {
     }
 
     fn occupation(&self, now: Instant) -> Occupation {
-        let working = self.working.load(SeqCst);
         let receiving = self.receiving.load(SeqCst);
         let is_writing = self.write.is_pending.load(SeqCst) || self.flush.is_pending.load(SeqCst);
         let uses_socket = is_writing || self.read.is_pending.load(SeqCst);
         let is_delivering = lock(&self.last_http2_data).is_some_and(|sent| now - sent < DELIVERY);
 
-        // A handler that waits for its request's body counts in both.
-        if working > receiving || self.is_held() && !uses_socket {
+        if self.has_working_handler() || self.is_held() && !uses_socket {
             Occupation::Working
-        } else if self.is_upgraded.load(SeqCst) && !self.is_held() {
+        } else if self.is_upgraded() && !self.is_held() {
             Occupation::Upgraded
         } else if receiving + self.sending.load(SeqCst) > 0
             || self.is_held()
@@ -230,12 +228,29 @@ impl State {
         }
     }
 
+    fn has_working_handler(&self) -> bool {
+        // A handler that waits for its request's body counts in both.
+        self.working.load(SeqCst) > self.receiving.load(SeqCst)
+    }
+
+    pub(super) fn is_in_use(&self) -> bool {
+        !self.is_cut.load(SeqCst) && self.occupation(clock::now()) != Occupation::Idle
+    }
+
+    pub(super) fn is_upgraded(&self) -> bool {
+        self.is_upgraded.load(SeqCst)
+    }
+
     pub(super) fn is_held(&self) -> bool {
         self.held.load(SeqCst) > 0
     }
 
-    /// Makes a write that waits try the socket again.
-    pub(super) fn retry_write(&self) {
+    /// Makes the operations that wait try the socket again.
+    pub(super) fn check_waits(&self) {
+        // The handler of a WebSocket may have cancelled its read. If not, it waits again.
+        if self.is_held() && self.read.is_pending.swap(false, SeqCst) {
+            self.read.waker.wake();
+        }
         if self.write.is_pending.load(SeqCst) {
             self.should_retry_write.store(true, SeqCst);
             self.write.waker.wake();

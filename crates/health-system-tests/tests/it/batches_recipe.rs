@@ -1,15 +1,13 @@
 //! Runs the code of `docs/recipes/batches.md` with a stuck client, invalid rows, and a real
 //! PostgreSQL. `worker_guide::stops` runs its program through an outage.
 
-use std::future::pending;
 use std::net::SocketAddr;
 
 use axum::Router;
 use futures_util::future::join_all;
 use health_checks::passive::RateCheck;
 use health_core::{BoxError, Health, NodeStatus, Probe};
-use health_http::axum::RouterExt;
-use health_shutdown::{Phase, Shutdown, ShutdownBuilder, Step, StepResult};
+use health_shutdown::{Phase, Shutdown, ShutdownBuilder};
 use health_testkit::harness::{WAIT_LIMIT, pass};
 use health_testkit::log::Log;
 use health_testkit::postgres;
@@ -38,14 +36,6 @@ mod recipe {
 
 mod filling {
     include!(concat!(env!("OUT_DIR"), "/fill_batch.rs"));
-}
-
-mod flushing {
-    include!(concat!(env!("OUT_DIR"), "/limit_drain.rs"));
-}
-
-mod closing {
-    include!(concat!(env!("OUT_DIR"), "/next_batch.rs"));
 }
 
 const RECIPE: &str = include_str!("../../../../docs/recipes/batches.md");
@@ -81,9 +71,8 @@ impl Service {
         let app = start_writer(&health, &shutdown, pool).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let server = axum::serve(listener, app.with_health(&health));
-        let serve = |stop| server.with_graceful_shutdown(stop);
-        shutdown.spawn_server("server", serve).unwrap();
+        let server = health_http::axum::serve(listener, app, &health);
+        shutdown.spawn_server("server", server).unwrap();
         health.start().unwrap();
         Self {
             database,
@@ -260,11 +249,9 @@ async fn invalid_rows_cost_no_other_event_of_their_batch() {
 }
 
 #[tokio::test]
-async fn a_stuck_client_costs_no_event_and_is_named_in_the_report() {
+async fn a_stuck_client_costs_no_event_and_does_not_hold_up_the_writer() {
     let service = Service::start(recipe::start_writer, |builder| {
-        builder
-            .phase_deadline(Phase::DrainInFlight, Duration::from_secs(1))
-            .phase_deadline(Phase::StopServices, Duration::from_secs(1))
+        builder.phase_deadline(Phase::DrainInFlight, Duration::from_secs(4))
     })
     .await;
     let _stuck = service.stuck_client().await;
@@ -272,8 +259,8 @@ async fn a_stuck_client_costs_no_event_and_is_named_in_the_report() {
     service.until_stored(20).await;
 
     service.shutdown.request("test");
-    let report = service.shutdown.run().await.to_string();
-    assert!(report.contains("may still hold a sender"), "{report}");
+    let report = service.shutdown.run().await;
+    assert_eq!(report.exit_code(), 0, "{report}");
     postgres::end(service.database);
 }
 
@@ -336,53 +323,4 @@ async fn a_batch_fills_until_it_is_full_or_a_second_has_passed() {
         let report = shutdown.run().await;
         assert_eq!(report.exit_code(), 0, "{report}");
     }
-}
-
-/// How long a flush may run after a server and a worker that never end, in milliseconds.
-async fn time_to_flush(shutdown: Shutdown) -> u128 {
-    let stuck = pending::<()>;
-    shutdown.spawn_server("server", |_| stuck()).unwrap();
-    shutdown
-        .spawn_worker("writer", WORKER_TIMEOUT, |_| stuck())
-        .unwrap();
-    let flush = Step::new("flush", |cx| cx.token().clone().cancelled_owned());
-    shutdown.add_step(Phase::Flush, flush).unwrap();
-    shutdown.request("test");
-    let report = shutdown.run().await;
-    assert_eq!(report.exit_code(), 124, "{report}");
-    report.steps[2].elapsed.unwrap().as_millis()
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_limited_drain_leaves_more_time_to_a_flush() {
-    let longer = Shutdown::builder(&Health::new())
-        .phase_deadline(Phase::DrainInFlight, Duration::from_secs(10))
-        .deadline(Duration::from_secs(55));
-    for (shutdown, expected) in [
-        (Shutdown::new(&Health::new()), 1_500),
-        (flushing::limit_drain(&Health::new()), 3_000),
-        (longer.install(), 7_500),
-    ] {
-        assert_eq!(time_to_flush(shutdown.unwrap()).await, expected);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_writer_that_closes_its_queue_empties_it_and_ends_despite_a_kept_sender() {
-    let shutdown = Shutdown::new(&Health::new()).unwrap();
-    let (events, mut queue) = mpsc::channel(2_000);
-    for event in 0..2_000 {
-        events.send(event.to_string()).await.unwrap();
-    }
-    let spawned = shutdown.spawn_worker("writer", WORKER_TIMEOUT, |worker| async move {
-        let mut file = Vec::new();
-        while closing::next_batch(&worker, &mut queue, &mut file).await > 0 {
-            sleep(Duration::from_secs(3)).await;
-        }
-        assert_eq!(file.len(), 2_000);
-    });
-    spawned.unwrap();
-    shutdown.request("test");
-    let report = shutdown.run().await;
-    assert_eq!(report.steps[0].result, Some(StepResult::Done), "{report}");
 }

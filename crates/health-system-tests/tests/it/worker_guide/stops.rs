@@ -220,7 +220,7 @@ fn the_buffer_keeps_its_events_through_a_deployment_in_an_outage_but_not_through
     stopped.process.wait_for("saved 600 events");
     stopped.process.assert_clean_exit();
     held_up.process.wait_for("saved 100 events");
-    held_up.process.assert_exit(124, "SIGTERM");
+    held_up.process.assert_clean_exit();
 
     database.restart();
     let files = || fs::read_dir(&spool).unwrap().count();
