@@ -232,7 +232,7 @@ impl Follower {
         };
         let waitable = waitable.map_err(|reason| UnprovableLag::new(&status, reason))?;
         let name = self.name();
-        let report_interval = last.map_or_default(|last| last.report_interval);
+        let report_interval = last.map_or_default(|last| last.sample.report_interval);
         let patience = timeout.max(report_interval.saturating_add(GRACE));
 
         // A follower that does not respond may restart at an earlier position. One that is ahead
@@ -244,7 +244,7 @@ impl Follower {
             return wait_if_available(&status, patience, status.to_string());
         };
         let (visible, default_read_at) = match waitable {
-            Waitable::Applied => (last.applied, None),
+            Waitable::Applied => (last.sample.applied, None),
             Waitable::UpTo(visible) => (visible, None),
             Waitable::ReadEarlier(visible) => (visible, Some(began)),
             // The position of a stopped follower may become known again.
@@ -254,8 +254,8 @@ impl Follower {
             Waitable::Never => return Err(WaitError::NoPositions(status.follower)),
         };
 
-        let wanted = *position.epoch.get_or_insert(last.epoch);
-        let actual = last.epoch;
+        let wanted = *position.epoch.get_or_insert(last.sample.epoch);
+        let actual = last.sample.epoch;
         if wanted != actual {
             return Err(WaitError::Unavailable(format!(
                 "{name} is in epoch {actual}, but the position is from epoch {wanted}"

@@ -9,7 +9,7 @@ use crate::alert::level::{Condition, Conditions, Level};
 use crate::alert::stops::StopState;
 use crate::convert::{optional_seconds, seconds};
 use crate::measure::guarantee::Guarantee;
-use crate::measure::sample::{Evidence, Lag};
+use crate::measure::sample::{Evidence, Lag, Sample};
 use crate::monitor::tracker::FollowerTracker;
 use crate::policy::LagPolicy;
 use crate::predict::forecast::{Crossing, Forecast, Trend};
@@ -159,9 +159,11 @@ impl FollowerStatus {
     ) -> Self {
         let state = tracker.state.state();
         let last = tracker.last;
+        let sample = last.as_ref().map(|last| &last.sample);
         let rates = tracker.rates();
-        let backlog = last.map(|last| last.backlog);
-        let critical_backlog = policy.critical_backlog(last.and_then(|last| last.max_retained));
+        let backlog = sample.map(Sample::backlog);
+        let critical_backlog =
+            policy.critical_backlog(sample.and_then(|sample| sample.max_retained));
         let backlog_limit = [critical_backlog, policy.warning_backlog]
             .into_iter()
             .flatten()
@@ -177,11 +179,11 @@ impl FollowerStatus {
             lag_at_most: None,
             predicted: tracker.trend().map(|trend| trend.forecast(policy.horizon)),
             evidence: last.map(|last| last.evidence),
-            stopped: last.is_some_and(|last| last.is_stopped),
+            stopped: sample.is_some_and(|sample| sample.stopped),
             backlog,
             backlog_limit,
-            behind: last.map(|last| last.behind),
-            not_received: last.and_then(|last| last.not_received),
+            behind: sample.map(Sample::behind),
+            not_received: sample.and_then(Sample::not_received),
             leader_per_second: rates.map(|rates| rates.leader_per_second),
             applied_per_second: rates.map(|rates| rates.applied_per_second),
             growth: tracker.trend().map(Trend::growth),
@@ -200,7 +202,7 @@ impl FollowerStatus {
             catch_up: tracker.catch_up(),
             samples: tracker.samples,
             log_lag_at_most: None,
-            guarantee: last.map_or(Guarantee::Nothing, |last| last.guarantee),
+            guarantee: sample.map_or(Guarantee::Nothing, |sample| sample.guarantee),
             critical_backlog,
             is_stuck: tracker.state.is_stuck,
             is_draining: tracker.is_draining(),
