@@ -14,10 +14,10 @@ use health_lag::{
 
 use super::heartbeat_table::HeartbeatTable;
 use super::primary::Primary;
-use super::progress::Progress;
 use super::reading::reading;
 use super::reported_lag::ReportedLag;
 use super::reset::{ResetWatch, SKIPPED, may_have_skipped};
+use super::snapshots::LeaderSnapshots;
 use super::topology::Server;
 use super::transactions::{Gtids, Transactions};
 use crate::connection::ConnectionSource;
@@ -59,7 +59,7 @@ pub struct MysqlReplica {
     is_multi_primary: bool,
     channel: Option<String>,
     heartbeat: Option<Result<HeartbeatTable, InvalidSettings>>,
-    progress: Mutex<Progress>,
+    snapshots: Mutex<LeaderSnapshots>,
     reset: Mutex<ResetWatch>,
     reported: Mutex<ReportedLag>,
     /// The reports of a primary that is itself a replica.
@@ -87,7 +87,7 @@ impl MysqlReplica {
             is_multi_primary: false,
             channel: None,
             heartbeat: None,
-            progress: Mutex::default(),
+            snapshots: Mutex::default(),
             reset: Mutex::default(),
             reported: Mutex::default(),
             reported_upstream: Mutex::default(),
@@ -160,8 +160,8 @@ impl MysqlReplica {
         let all = received.union(&found.applied);
         let counts_all = replica.channels.len() == 1 && all.origins() <= 1;
         let leader = if counts_all { &all } else { received };
-        let mut progress = lock(&self.progress);
-        Ok(progress
+        let mut snapshots = lock(&self.snapshots);
+        Ok(snapshots
             .sample(leader, &found)
             .epoch(channel.primary_id)
             .guarantee(Guarantee::LowerBound(Waitable::Never)))
@@ -201,7 +201,7 @@ impl MysqlReplica {
             check_follows(channel, primary)?;
         }
 
-        let sample = lock(&self.progress).sample(&written.written(), &found);
+        let sample = lock(&self.snapshots).sample(&written.written(), &found);
         let remark = if may_have_skipped {
             Some(SKIPPED)
         } else {

@@ -25,7 +25,7 @@ const FEW_BATCHES: f64 = 3.0;
 
 /// A sample whose lag is proven.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Progress {
+pub(super) struct ProvenSample {
     pub(super) at: Duration,
     pub(super) lag: Duration,
     /// The applied position and the distance to the leader; both 0 if only the lag is known.
@@ -34,7 +34,7 @@ pub(super) struct Progress {
     pub(super) epoch: u64,
 }
 
-impl Progress {
+impl ProvenSample {
     /// The follower has everything that was written until this time.
     fn applied_until(&self) -> Duration {
         self.at.saturating_sub(self.lag)
@@ -45,7 +45,7 @@ impl Progress {
 pub(super) struct Window {
     limit: Duration,
     created: Duration,
-    last: Progress,
+    last: ProvenSample,
     /// Positions count from here, so that they fit into a float.
     origin: u64,
     written_batches: History,
@@ -60,15 +60,15 @@ pub(super) struct Window {
 
 impl Window {
     /// A window for one batch. `written` is the number of batches that have ended so far.
-    pub(super) fn new(limit: Duration, progress: Progress, written: u64, now: Duration) -> Self {
+    pub(super) fn new(limit: Duration, sample: ProvenSample, written: u64, now: Duration) -> Self {
         Self {
             limit,
             created: now,
-            last: progress,
-            origin: progress.applied,
-            written_batches: History::new(limit, progress.at, to_f64(written)),
-            applied_batches: History::new(limit, progress.at, to_f64(written)),
-            applied_positions: History::new(limit, progress.at, 0.0),
+            last: sample,
+            origin: sample.applied,
+            written_batches: History::new(limit, sample.at, to_f64(written)),
+            applied_batches: History::new(limit, sample.at, to_f64(written)),
+            applied_positions: History::new(limit, sample.at, 0.0),
             batches: 0.0,
             positions: 0.0,
             delays: [Duration::ZERO; 2],
@@ -76,25 +76,25 @@ impl Window {
     }
 
     /// Adds a sample, unless it is known. `written` batches had ended when it was taken.
-    pub(super) fn observe(&mut self, progress: Progress, written: u64, now: Duration) {
+    pub(super) fn observe(&mut self, sample: ProvenSample, written: u64, now: Duration) {
         let last = self.last;
-        let at = progress.at;
+        let at = sample.at;
         if at <= last.at {
             return;
         }
-        if progress.epoch != last.epoch || progress.applied < last.applied {
-            *self = Self::new(self.limit, progress, written, now);
+        if sample.epoch != last.epoch || sample.applied < last.applied {
+            *self = Self::new(self.limit, sample, written, now);
             return;
         }
-        self.last = progress;
+        self.last = sample;
         self.written_batches.push(at, to_f64(written));
         // Some servers report progress rarely. The next step then counts for the whole time since
         // the previous one.
-        if progress.behind > 0 && progress.applied == last.applied {
+        if sample.behind > 0 && sample.applied == last.applied {
             return;
         }
-        let batches = self.written_batches.value_at(progress.applied_until());
-        let positions = to_f64(progress.applied - self.origin);
+        let batches = self.written_batches.value_at(sample.applied_until());
+        let positions = to_f64(sample.applied - self.origin);
         // Progress within a batch does not count: PostgreSQL, for one, delays only the commit.
         let has_applied_batch = batches.floor() > self.applied_batches.value_at(at).floor();
         if has_applied_batch && to_f64(written) - batches <= FEW_BATCHES {
@@ -186,17 +186,17 @@ mod tests {
 
     /// The window after these samples, with a limit of 2 s.
     fn window(steps: &[Step]) -> Window {
-        let progress = |(at, lag, _, applied, behind): Step| Progress {
+        let sample = |(at, lag, _, applied, behind): Step| ProvenSample {
             at: Duration::from_millis(10_000 + at),
             lag: Duration::from_millis(lag),
             applied: u64::MAX / 2 + applied,
             behind,
             epoch: 0,
         };
-        let first = progress(steps[0]);
+        let first = sample(steps[0]);
         let mut window = Window::new(Duration::from_secs(2), first, 0, first.at);
         for &step in steps {
-            window.observe(progress(step), step.2, progress(step).at);
+            window.observe(sample(step), step.2, sample(step).at);
         }
         window
     }

@@ -15,14 +15,14 @@ const MAX_SNAPSHOTS: usize = 256;
 /// Parallel workers can commit out of order. A plain count would keep growing while one of them is
 /// blocked, and hide the age of its transaction.
 #[derive(Debug, Default)]
-pub(super) struct Progress {
+pub(super) struct LeaderSnapshots {
     /// Snapshots of the leader that the replica has not applied completely, oldest first.
     pending: VecDeque<GtidSet>,
     /// The newest snapshot that it has applied completely.
     complete: GtidSet,
 }
 
-impl Progress {
+impl LeaderSnapshots {
     pub(super) fn sample(&mut self, leader: &GtidSet, replica: &Transactions) -> Sample {
         self.record(leader);
         let applied = &replica.applied;
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn a_busy_domain_does_not_hide_a_blocked_one() {
-        let mut progress = Progress::default();
+        let mut snapshots = LeaderSnapshots::default();
         let mut positions = |leader: [u64; 2], applied: [u64; 2]| {
             let [leader, applied] =
                 [leader, applied].map(|sequences| GtidSet::of_domains((0..).zip(sequences)));
@@ -83,8 +83,8 @@ mod tests {
                 are_from_primary: true,
                 are_proven: true,
             };
-            let sample = progress.sample(&leader, &replica);
-            assert!(progress.pending.len() <= MAX_SNAPSHOTS);
+            let sample = snapshots.sample(&leader, &replica);
+            assert!(snapshots.pending.len() <= MAX_SNAPSHOTS);
             (sample.leader, sample.applied)
         };
         for busy in 10..1_000 {
@@ -100,7 +100,7 @@ mod tests {
         let set = |ranges: &str| {
             GtidSet::parse(&format!("3e11fa47-71ca-11e1-9e33-c80aa9429562:{ranges}")).unwrap()
         };
-        let mut progress = Progress::default();
+        let mut snapshots = LeaderSnapshots::default();
         for (leader, applied, expected) in [
             ("1-100", "1-100", 100),
             ("1-102", "1-100:102", 100),
@@ -113,7 +113,7 @@ mod tests {
                 are_from_primary: true,
                 are_proven: true,
             };
-            let sample = progress.sample(&set(leader), &replica);
+            let sample = snapshots.sample(&set(leader), &replica);
             let expected = Guarantee::Data(Waitable::ReadEarlier(expected), Duration::ZERO);
             assert_eq!(sample.guarantee, expected, "{applied}");
         }

@@ -12,9 +12,9 @@ use super::slot::Slot;
 
 /// The consumers whose connection has been full, by the name of their slot.
 #[derive(Debug, Default)]
-pub(super) struct Progress(HashMap<String, Sent>);
+pub(super) struct BusyConsumers(HashMap<String, Sent>);
 
-impl Progress {
+impl BusyConsumers {
     /// `end` is the position of the primary.
     pub(super) fn observe(&mut self, slots: &[Slot<'_>], end: u64) {
         let earlier = mem::take(&mut self.0);
