@@ -4,7 +4,6 @@ use health_lag::SourceError;
 
 use super::gtid_set::{GtidSet, uuid};
 use super::query::{query, unexpected_answer, value};
-use super::transactions::set;
 use crate::connection::ConnectionSource;
 
 pub(super) struct MysqlGtids {
@@ -41,6 +40,10 @@ impl MysqlGtids {
         let committing = primary.committing.as_ref();
         committing.is_some_and(|set| !set.union(&primary.executed).contains(&replicated))
     }
+}
+
+pub(super) fn set(text: &str) -> Result<GtidSet, SourceError> {
+    GtidSet::parse(text).ok_or_else(unexpected_answer)
 }
 
 /// Parses `gtid_owned`, in which `#` and the id of a thread follow each transaction.

@@ -4,8 +4,7 @@ use health_lag::SourceError;
 
 use super::gtid_set::GtidSet;
 use super::mariadb_gtids::{MariadbGtids, position};
-use super::mysql_gtids::MysqlGtids;
-use super::query::unexpected_answer;
+use super::mysql_gtids::{MysqlGtids, set};
 use super::topology::Server;
 use crate::connection::ConnectionSource;
 use crate::replication::{Channel, is_mariadb};
@@ -175,10 +174,6 @@ impl Transactions {
             are_from_primary: primary.is_some() && unknown.count() == 0,
         })
     }
-}
-
-pub(super) fn set(text: &str) -> Result<GtidSet, SourceError> {
-    GtidSet::parse(text).ok_or_else(unexpected_answer)
 }
 
 #[cfg(test)]

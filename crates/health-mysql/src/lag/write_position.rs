@@ -3,8 +3,8 @@
 use health_lag::{Position, SourceError};
 
 use super::mariadb_gtids::position;
+use super::mysql_gtids::set;
 use super::query::{deadline, source_error, value};
-use super::transactions::set;
 use crate::connection::{ConnectionSource, READ_ONLY, is_off};
 
 /// Returns a position that covers all transactions committed on `primary` so far, for
