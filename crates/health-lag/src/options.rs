@@ -1,6 +1,6 @@
 //! The options of a monitor and of single followers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 #[cfg(feature = "deserialize")]
@@ -168,14 +168,16 @@ impl LagOptions {
     /// Write `configured.or(in_code)` to let a configuration override the service's own values.
     pub fn or(self, fallback: Self) -> Self {
         let mut followers = fallback.followers;
+        let mut spellings: HashMap<_, _> = followers
+            .keys()
+            .map(|name| (valid_name(name), name.clone()))
+            .collect();
         for (name, options) in self.followers {
-            let same = followers
-                .keys()
-                .find(|other| valid_name(other) == valid_name(&name))
-                .cloned();
-            let fallback = same.and_then(|other| followers.remove(&other));
+            let spelling = spellings.insert(valid_name(&name), name.clone());
+            let fallback = spelling.and_then(|spelling| followers.remove(&spelling));
             followers.insert(name, options.or(fallback.unwrap_or_default()));
         }
+
         Self {
             warning: self.warning.or(fallback.warning),
             critical: self.critical.or(fallback.critical),
