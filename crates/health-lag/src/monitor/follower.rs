@@ -8,17 +8,17 @@ use health_core::integration::lock;
 
 use crate::error::LagError;
 use crate::measure::position::{Leader, Started};
-use crate::measure::sample::Sample;
+use crate::measure::sample::{Observation, Sample};
 use crate::measure::source::{SourceError, short_message};
 use crate::monitor::shared::{FollowerEntry, RegisteredState, Shared};
 use crate::monitor::status::FollowerStatus;
-use crate::monitor::tracker::{FollowerTracker, LastSample, Measurement, PollTiming};
+use crate::monitor::tracker::{FollowerTracker, Measurement, PollTiming};
 use crate::predict::forecast::Forecast;
 
 /// The status of a follower, and the sample that it is based on.
 pub(crate) struct Snapshot {
     pub(crate) status: FollowerStatus,
-    pub(crate) last: Option<LastSample>,
+    pub(crate) last: Option<Observation>,
 }
 
 /// A handle on one follower of a [`LagMonitor`](crate::LagMonitor). Use it to push samples, to read
