@@ -11,20 +11,12 @@ pub(crate) const CONFIRM_TIME: Duration = Duration::from_secs(2);
 const RESOLVE_TIME: Duration = Duration::from_secs(5);
 const PREDICTION_RESOLVE_TIME: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum AlertPhase {
-    #[default]
-    Clear,
-    /// The condition holds, but is not confirmed yet, or the alert is in its cooldown.
-    Waiting { since: Duration },
-    /// `clear_since` is the time since which the condition no longer holds.
-    Firing { clear_since: Option<Duration> },
-}
-
 /// The alert of one kind of one follower.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AlertState {
-    phase: AlertPhase,
+    is_firing: bool,
+    /// Since when the condition has held without an alert, or has been over during one.
+    pending_since: Option<Duration>,
     /// The level at which the alert last fired. After the cooldown, it is lowered if the condition
     /// has improved.
     level: Level,
@@ -38,7 +30,7 @@ impl AlertState {
     }
 
     pub(crate) fn is_critical(&self) -> bool {
-        matches!(self.phase, AlertPhase::Firing { .. }) && self.level == Level::Critical
+        self.is_firing && self.level == Level::Critical
     }
 
     /// Lets the alert fire again at once.
@@ -61,19 +53,15 @@ impl AlertState {
         };
         let is_cooling_down = self.fired_at.is_some_and(|at| now < at + cooldown);
         let is_worse = level > self.level;
-        let since = match self.phase {
-            AlertPhase::Firing { .. } if is_worse => return Some(self.fire(level, now)),
-            AlertPhase::Firing { .. } => {
-                self.phase = AlertPhase::Firing { clear_since: None };
-                if !is_cooling_down {
-                    self.level = level;
-                }
-                return None;
+        if self.is_firing {
+            self.pending_since = None;
+            if !is_worse && !is_cooling_down {
+                self.level = level;
             }
-            AlertPhase::Waiting { since } => since,
-            AlertPhase::Clear => now,
-        };
-        self.phase = AlertPhase::Waiting { since };
+            return is_worse.then(|| self.fire(level, now));
+        }
+
+        let since = *self.pending_since.get_or_insert(now);
         // Only a later sample confirms the condition. Elapsed time does not, because samples may be
         // rare.
         let is_confirmed = !is_noisy(kind, level) || last_sample >= since + CONFIRM_TIME;
@@ -81,7 +69,8 @@ impl AlertState {
     }
 
     fn fire(&mut self, level: Level, now: Duration) -> AlertEvent {
-        self.phase = AlertPhase::Firing { clear_since: None };
+        self.is_firing = true;
+        self.pending_since = None;
         self.level = level;
         self.fired_at = Some(now);
         AlertEvent::Firing
@@ -93,9 +82,7 @@ impl AlertState {
             AlertKind::PredictedBreach => PREDICTION_RESOLVE_TIME,
             _ => RESOLVE_TIME,
         };
-        if let AlertPhase::Firing { clear_since } = &mut self.phase
-            && now < *clear_since.get_or_insert(now) + wait
-        {
+        if self.is_firing && now < *self.pending_since.get_or_insert(now) + wait {
             return None;
         }
         self.end()
@@ -103,8 +90,8 @@ impl AlertState {
 
     /// Ends the alert, even if its condition still holds.
     pub(crate) fn end(&mut self) -> Option<AlertEvent> {
-        let phase = std::mem::take(&mut self.phase);
-        matches!(phase, AlertPhase::Firing { .. }).then_some(AlertEvent::Resolved)
+        self.pending_since = None;
+        std::mem::take(&mut self.is_firing).then_some(AlertEvent::Resolved)
     }
 }
 
@@ -249,7 +236,7 @@ mod tests {
                     }
                     None => {}
                 }
-                prop_assert_eq!(fires, matches!(alert.phase, AlertPhase::Firing { .. }));
+                prop_assert_eq!(fires, alert.is_firing);
                 if letter == 'c' {
                     let is_reported = last.is_some_and(|(at, level)| {
                         level == Level::Critical
