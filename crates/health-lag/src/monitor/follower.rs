@@ -146,15 +146,7 @@ impl Follower {
     pub(crate) fn describe_poll(&self, timing: PollTiming, remark: Option<&str>) {
         if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
             tracker.poll = timing;
-            tracker.is_leader_down = false;
             tracker.remark = remark.map(|remark| short_message(&self.shared.redaction, remark));
-        }
-    }
-
-    /// Records that the poll of a source of several followers has failed.
-    pub(crate) fn mark_leader_down(&self) {
-        if let Some(RegisteredState { tracker, .. }) = &mut *lock(&self.entry.state) {
-            tracker.is_leader_down = true;
         }
     }
 

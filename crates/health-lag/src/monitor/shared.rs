@@ -18,7 +18,7 @@ use crate::clock;
 use crate::error::LagError;
 use crate::measure::position::Leader;
 use crate::measure::source::PollState;
-use crate::monitor::claim::Claim;
+use crate::monitor::claim::{Claim, Precedence};
 use crate::monitor::explain;
 use crate::monitor::status::FollowerStatus;
 use crate::monitor::tracker::{Changes, FollowerTracker};
@@ -235,10 +235,8 @@ impl Shared {
                 AlertEvent::Resolved if changes.has_left => explain::left(kind, &status),
                 AlertEvent::Resolved => explain::resolved(kind, &status),
             };
-            let is_of_leader = kind == AlertKind::NoData && tracker.is_leader_down;
-            let follower = (!is_of_leader).then_some(entry.claimed_name());
             let alert = Alert {
-                key: alert_key(entry.leader.as_deref(), follower),
+                key: entry.alert_key(kind),
                 follower: Arc::clone(&entry.name),
                 kind,
                 event,
@@ -290,6 +288,15 @@ impl FollowerEntry {
     /// The name without the number of the source.
     pub(crate) fn claimed_name(&self) -> &str {
         self.claim.get().map_or(&self.name, |claim| &claim.name)
+    }
+
+    /// The [key](Alert::key) of an alert. It must not depend on what earlier polls have shown.
+    fn alert_key(&self, kind: AlertKind) -> Arc<str> {
+        let claim = self.claim.get();
+        let shares_source = claim.is_some_and(|claim| claim.precedence != Precedence::Single);
+        let is_of_leader = kind == AlertKind::NoData && shares_source;
+        let follower = (!is_of_leader).then_some(self.claimed_name());
+        alert_key(self.leader.as_deref(), follower)
     }
 
     pub(crate) fn status(&self, tracker: &FollowerTracker, now: Duration) -> FollowerStatus {

@@ -17,8 +17,8 @@ use crate::{alert_log, secs, started};
 struct Source {
     expected: Expected,
     begin: Instant,
-    /// `down`, or a word for each connection: its name, and `-` if it is stopped or `!` if it
-    /// applies nothing.
+    /// `down`, or a word for each connection: its name, and `-` if it is stopped, `!` if it applies
+    /// nothing, or `?` if its position is unknown.
     listed: Arc<Mutex<&'static str>>,
 }
 
@@ -38,7 +38,12 @@ impl LagSource for Source {
         for word in listed.split_whitespace() {
             let applied = if word.ends_with('!') { 0 } else { leader };
             let sample = Sample::new(leader, applied).stopped(word.ends_with('-'));
-            readings = readings.follower(FollowerReading::new(&word[..1], Ok(sample)));
+            let sample = if word.ends_with('?') {
+                Err(SourceError::new("silent"))
+            } else {
+                Ok(sample)
+            };
+            readings = readings.follower(FollowerReading::new(&word[..1], sample));
         }
         Ok(readings)
     }
@@ -328,6 +333,38 @@ async fn a_fault_has_one_key_in_an_old_and_in_a_new_process() {
         assert_eq!([keys(&old), keys(&new)], [""; 2], "{fault}");
         while let Ok(alert) = events.try_recv() {
             assert_eq!(&*alert.key, expected, "{alert:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_key_of_missing_data_does_not_depend_on_the_previous_fault() {
+    for (expected, before, after, key) in [
+        (Expected::AtLeast(1), "down", "", "db"),
+        (Expected::AtLeast(1), "", "down", "db"),
+        (Expected::AtLeast(1), "down", "b?", "db"),
+        (Expected::AtLeast(1), "b?", "down", "db"),
+        (Expected::AtLeast(1), "down", "b-", "db/b"),
+        (Expected::Named("b".into()), "down", "b?", "db/b"),
+        (Expected::Named("b".into()), "b?", "down", "db/b"),
+    ] {
+        let source = Source {
+            expected,
+            begin: Instant::now(),
+            listed: Arc::new(Mutex::new("b")),
+        };
+        let mut processes = Vec::new();
+        for listed in ["b", before, after] {
+            *source.listed.lock().unwrap() = listed;
+            let (health, monitor) = started();
+            let poller = monitor.poll("db", source.clone());
+            poller.expect_follower("b").start().unwrap();
+            processes.push((health, monitor));
+            sleep(secs(60)).await;
+        }
+
+        for (_, monitor) in &processes {
+            assert_eq!(keys(monitor), key, "{before:?}, then {after:?}");
         }
     }
 }
