@@ -8,7 +8,7 @@ mod subscriptions;
 use std::time::Duration;
 
 use health_core::Health;
-use health_lag::{FollowerStatus, Guarantee, LagMonitor, LagOptions, Sample};
+use health_lag::{FollowerStatus, Guarantee, LagMonitor, LagOptions, LagSource, Sample};
 use health_postgres::ConnectionSource;
 use health_postgres::lag::PostgresSlots;
 use health_testkit::harness::{WAIT_LIMIT, eventually, until_async};
@@ -398,5 +398,30 @@ async fn an_inactive_slot_has_stopped_only_if_it_stands_still() {
         let status = watched.until(slot, |status| status.behind > Some(0)).await;
         assert!(!status.stopped && status.conditions.is_empty(), "{status}");
     }
+    end(server);
+}
+
+#[tokio::test]
+async fn an_unused_physical_slot_has_not_stopped_while_it_is_at_the_end_of_the_log() {
+    let server = start_with_logical_log().await;
+    let admin = admin(server.port).await;
+    let create = "SELECT pg_create_physical_replication_slot('member', true)";
+    run(&admin, create).await;
+    let first_sample = async || {
+        let slots = PostgresSlots::connect(&admin_address(server.port), 1).unwrap();
+        let readings = slots.poll().await.unwrap();
+        readings.followers()[0].sample.clone().unwrap()
+    };
+
+    // The server may write a record of its own after an advance.
+    let advance = "SELECT pg_replication_slot_advance('member', pg_current_wal_flush_lsn())";
+    let level = crate::retry(async || {
+        run(&admin, advance).await;
+        Some(first_sample().await).filter(|sample| sample.behind() == 0)
+    });
+    assert!(!level.await.stopped);
+
+    write(&admin, 1).await;
+    assert!(first_sample().await.stopped);
     end(server);
 }

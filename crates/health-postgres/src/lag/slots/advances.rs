@@ -1,7 +1,8 @@
 //! Recognizes a slot that advances without a connected consumer.
 //!
 //! Patroni keeps slots for other members, and calls `pg_replication_slot_advance` on them every
-//! 10 s. Such a slot is inactive, except during that call.
+//! 10 s. Such a slot is inactive, except during that call. While the primary is idle, it has nothing
+//! to advance over.
 
 use std::collections::HashMap;
 use std::mem;
@@ -12,9 +13,9 @@ use super::slot::{CONFIRM_INTERVAL, Slot};
 /// A slot that is behind has stopped once it has missed two advances.
 const OVERDUE: Duration = CONFIRM_INTERVAL.saturating_mul(2);
 
-/// The inactive slots of the last poll, by their name.
+/// The slots of the last poll, by their name; `None` for one that has a consumer.
 #[derive(Debug, Default)]
-pub(super) struct Advances(HashMap<String, Inactive>);
+pub(super) struct Advances(HashMap<String, Option<Inactive>>);
 
 impl Advances {
     /// `end` is the position of the primary.
@@ -22,17 +23,20 @@ impl Advances {
         let earlier = mem::take(&mut self.0);
         for slot in slots {
             let position = slot.position.filter(|_| !slot.is_active);
-            let earlier = earlier.get(slot.name).copied();
-            if let Some(inactive) = Inactive::after(earlier, position, end, now) {
-                self.0.insert(slot.name.to_owned(), inactive);
-            }
+            let inactive = match earlier.get(slot.name) {
+                Some(earlier) => Inactive::after(*earlier, position, end, now),
+                None => position.map(|position| Inactive {
+                    position,
+                    advanced_at: (!slot.is_logical() && position >= end).then_some(now),
+                }),
+            };
+            self.0.insert(slot.name.to_owned(), inactive);
         }
     }
 
     pub(super) fn is_advancing(&self, slot: &str) -> bool {
-        self.0
-            .get(slot)
-            .is_some_and(|slot| slot.advanced_at.is_some())
+        let inactive = self.0.get(slot).copied().flatten();
+        inactive.is_some_and(|slot| slot.advanced_at.is_some())
     }
 }
 
