@@ -20,16 +20,21 @@ use tokio::time::sleep;
 use self::backlog::InitialBacklog;
 use self::history::{History, Servers};
 use self::state::StandbyState;
-use super::{duration, leader, query, text, unexpected_answer};
+use super::{boolean, duration, leader, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// Adds the identity of the database system to the position of a primary. The start time, in
 /// microseconds, distinguishes the servers of one system.
 const IDENTITY_SQL: &str = concat!(
     leader_sql!(),
-    ", system_identifier, (extract(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::int8 \
-     FROM pg_catalog.pg_control_system()"
+    ", system_identifier, (extract(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::int8"
 );
+const FROM_CONTROL_FILE: &str = "FROM pg_catalog.pg_control_system()";
+
+/// Whether the server sends its log to any standby. This needs no privileges.
+const SENDS_LOG_SQL: &str = "EXISTS (SELECT FROM pg_catalog.pg_stat_replication r \
+    LEFT JOIN pg_catalog.pg_replication_slots s ON s.active_pid = r.pid \
+    WHERE s.slot_type IS DISTINCT FROM 'logical')";
 
 const NOT_A_STANDBY: &str = "postgres is a primary where a standby is expected";
 
@@ -47,7 +52,7 @@ const APPLY_TIME: Duration = Duration::from_millis(250);
 /// A standby that has just connected may have another history than its upstream server. Its
 /// position counts once it has replayed a record, or has been exactly at the end of the log. A
 /// standby that was ahead of its [primary](Self::primary) is not proven again while both servers
-/// keep running.
+/// keep running. Nor is a standby proven while no server streams from that primary.
 ///
 /// If the standby is already behind when polling starts, the source knows only a range for its lag.
 /// The age of the last replayed commit is the upper end, because the primary may have been idle
@@ -137,7 +142,7 @@ impl PostgresStandby {
     }
 
     async fn read(&self) -> Result<Readings, SourceError> {
-        let sql = format!("{}; {IDENTITY_SQL}", state::SQL);
+        let sql = format!("{}; {IDENTITY_SQL} {FROM_CONTROL_FILE}", state::SQL);
         let rows = query(&self.source, &sql, Target::Standby).await?;
         let [replay, receiver, identity] = rows.as_slice() else {
             return Err(unexpected_answer());
@@ -151,8 +156,11 @@ impl PostgresStandby {
             return Ok(Readings::new().follower(FollowerReading::new(&self.name, Err(error))));
         }
 
-        let state = StandbyState::read(replay, receiver, self.silence)?;
+        let mut state = StandbyState::read(replay, receiver, self.silence)?;
         let primary = self.query_primary(identity).await?;
+        if let Some(primary) = &primary {
+            state.is_cut_off = !boolean(primary, 4)?;
+        }
         let servers = Servers {
             standby: start_time(identity)?,
             primary: primary.as_ref().map(start_time).transpose()?,
@@ -203,13 +211,14 @@ impl PostgresStandby {
         duration(rows.first()?, 0).ok()?
     }
 
-    /// The primary's row of [`IDENTITY_SQL`], if there is a primary.
+    /// The primary's row of [`IDENTITY_SQL`] and [`SENDS_LOG_SQL`], if there is a primary.
     async fn query_primary(&self, identity: &TextRow) -> Result<Option<TextRow>, SourceError> {
         let Some(primary) = &self.primary else {
             return Ok(None);
         };
+        let sql = format!("{IDENTITY_SQL}, {SENDS_LOG_SQL} {FROM_CONTROL_FILE}");
         let row = query_leader(&self.name, async {
-            let rows = query(primary, IDENTITY_SQL, Target::Primary).await?;
+            let rows = query(primary, &sql, Target::Primary).await?;
             let row = rows.into_iter().next().ok_or_else(unexpected_answer)?;
             leader(&row).map(|_| row)
         })

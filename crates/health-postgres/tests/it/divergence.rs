@@ -207,12 +207,16 @@ async fn a_standby_that_follows_another_primary_is_not_proven_by_its_progress() 
 
     write_to(&primary, 3_000).await;
     watcher.assert_lacks(lost).await;
+    let new = Watcher::with_primary(&standby, &primary);
+    new.assert_lacks(lost).await;
     sound.until_it_has(write_to(&mistaken, 1).await).await;
-    let samples = watcher.follower().status().unwrap().samples;
-    watcher
-        .until("new samples", |status| status.samples > samples + 1)
-        .await;
-    watcher.assert_lacks(lost).await;
+    for watcher in [watcher, new] {
+        let samples = watcher.follower().status().unwrap().samples;
+        watcher
+            .until("new samples", |status| status.samples > samples + 1)
+            .await;
+        watcher.assert_lacks(lost).await;
+    }
     for server in [standby, mistaken, primary] {
         end(server);
     }

@@ -43,9 +43,13 @@ impl History {
             return sample.guarantee(Guarantee::Diverged);
         }
 
-        // The sample of a disconnected standby already admits no read.
-        let stream = self.stream.as_ref().filter(|_| state.link_error.is_none());
-        stream.map_or(sample, |stream| stream.qualify(sample))
+        match &self.stream {
+            // The sample of a disconnected standby already admits no read.
+            _ if state.link_error.is_some() => sample,
+            _ if state.is_cut_off => sample.guarantee(Guarantee::Nothing),
+            Some(stream) => stream.qualify(sample),
+            None => sample,
+        }
     }
 }
 
@@ -91,6 +95,24 @@ mod tests {
                 has_diverged,
                 "{event}"
             );
+        }
+    }
+
+    #[test]
+    fn a_level_standby_is_not_proven_by_a_primary_without_standbys() {
+        for is_cut_off in [false, true] {
+            let servers = Servers {
+                standby: "a".to_owned(),
+                primary: Some("p".to_owned()),
+            };
+            let state = StandbyState {
+                receiver: Some(7),
+                applied: 100,
+                is_cut_off,
+                ..StandbyState::default()
+            };
+            let sample = History::default().qualify(servers, &state, Sample::new(100, 100));
+            assert_eq!(sample.guarantee == Guarantee::Nothing, is_cut_off);
         }
     }
 }
