@@ -43,6 +43,7 @@
 //! primary. A sudden rise therefore counts only if the link has been slow, or if a second
 //! transaction is also late.
 
+mod channel_mark;
 mod gtid_position;
 mod gtid_set;
 mod heartbeat;
@@ -54,7 +55,6 @@ mod mysql_gtids;
 mod primary;
 mod query;
 mod reading;
-mod relay_log;
 mod replica;
 mod reported_lag;
 mod reset;

@@ -31,16 +31,18 @@ pub(crate) struct Channel {
     pub(crate) executed: LogPosition,
     /// Where that transaction ends in the relay log.
     pub(crate) relayed: LogPosition,
-    /// MariaDB: how many events the SQL thread has executed since the server started.
-    pub(crate) executed_events: Option<u64>,
     /// What the replica has received: on MariaDB a GTID position, if it replicates by GTID; on
     /// MySQL the GTID set since its relay log began.
     pub(crate) received_gtids: Option<String>,
     /// MariaDB: replication started after the replica's own transactions.
     pub(crate) uses_current_pos: bool,
     /// MariaDB: how many transactions the SQL thread has begun to apply since the channel was
-    /// loaded.
-    pub(crate) begun_transactions: Option<u64>,
+    /// loaded. A retried one counts again.
+    pub(crate) attempted_transactions: Option<u64>,
+    /// MariaDB: how many of those attempts were retries.
+    pub(crate) retries: u64,
+    /// MariaDB: how many heartbeats an idle primary has sent since the last `CHANGE MASTER`.
+    pub(crate) heartbeats: u64,
     /// The number of the error that stopped a thread.
     pub(crate) error: Option<u64>,
     /// The configured delay, in seconds.
@@ -99,14 +101,15 @@ impl Channel {
                 file: row.named("Relay_Log_File").unwrap_or_default(),
                 offset: row.named("Relay_Log_Pos").unwrap_or(0),
             },
-            executed_events: row.named("Executed_log_entries"),
             received_gtids: row.named(if gtid_mode.is_some() {
                 "Gtid_IO_Pos"
             } else {
                 "Retrieved_Gtid_Set"
             }),
             uses_current_pos: gtid_mode.is_some_and(|mode| mode == "Current_Pos"),
-            begun_transactions: begun_transactions(row),
+            attempted_transactions: attempted_transactions(row),
+            heartbeats: row.named("Slave_received_heartbeats").unwrap_or(0),
+            retries: row.named("Retried_transactions").unwrap_or(0),
             error: error_number(row, "Last_SQL_Errno")
                 .or_else(|| error_number(row, "Last_IO_Errno")),
             delay: row.named("SQL_Delay").unwrap_or(0),
@@ -125,15 +128,14 @@ fn renamed_column<T: FromStr>(row: &TextRow, name: &str, other_name: &str) -> Op
     row.named(name).or_else(|| row.named(other_name))
 }
 
-/// MariaDB counts transactions by their kind, and counts a retried one again.
-fn begun_transactions(row: &TextRow) -> Option<u64> {
+/// MariaDB counts transactions by their kind.
+fn attempted_transactions(row: &TextRow) -> Option<u64> {
     let kinds = [
         "Slave_DDL_Groups",
         "Slave_Non_Transactional_Groups",
         "Slave_Transactional_Groups",
     ];
-    let begun: Option<u64> = kinds.iter().map(|name| row.named::<u64>(name)).sum();
-    Some(begun?.saturating_sub(row.named("Retried_transactions")?))
+    kinds.iter().map(|name| row.named::<u64>(name)).sum()
 }
 
 /// The error number in a column; `None` if it is 0, which stands for no error.

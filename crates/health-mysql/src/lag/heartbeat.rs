@@ -43,11 +43,12 @@ const OWN_WRITES: &str = "it may skip transactions, because it follows by curren
 /// heartbeat, so routing and the throttle use the age of that heartbeat as the lag. That age is at
 /// least the time between two polls.
 ///
-/// A replica that follows by GTID skips transactions after a reset of the primary's binary log, and
-/// then applies later heartbeats. If the source has seen the reset, it routes no read to the replica
-/// until that is rebuilt, like [`MysqlReplica::primary`](super::MysqlReplica::primary). Nor does it
-/// route to one of two writable MariaDB servers that follow each other by `current_pos` in one
-/// domain, because such a server skips transactions when it reconnects.
+/// If the primary's binary log is reset, a replica that follows by GTID skips some transactions, but
+/// applies the later heartbeats. A source that has seen the reset routes no read to that replica
+/// [until it is rebuilt](super::MysqlReplica#after-a-reset).
+///
+/// Two writable MariaDB servers that follow each other by `current_pos` in one domain skip
+/// transactions when they reconnect. The source routes no read to them either.
 ///
 /// In a cascade, the primary is the server at the top. Without access to the primary, use
 /// [`MysqlReplica::heartbeat`](super::MysqlReplica::heartbeat).
@@ -329,6 +330,7 @@ impl LagSource for MysqlHeartbeat {
         // A poll that fails or is cancelled leaves a gap in the heartbeats.
         let previous = lock(&self.seen).take();
         let replica = Server::query(&self.replica).await?;
+        lock(&self.reset).observe_channels(&replica);
         let primary = query_leader(&self.name, self.primary.query()).await?;
         if replica.has_become(&primary) {
             return Ok(Readings::inactive());

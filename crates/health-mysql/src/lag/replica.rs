@@ -103,12 +103,22 @@ impl MysqlReplica {
     /// replica, and [`wait_for`](health_lag::Follower::wait_for) does not succeed:
     ///
     /// - The source has seen that the primary's binary log was reset, as by `RESET MASTER`. The
-    ///   replica counts again once it has been rebuilt or repointed, which the source recognizes by
-    ///   a `CHANGE MASTER` or `RESET` statement that starts a new relay log. On MariaDB it also
-    ///   counts again once it has applied the whole new log.
+    ///   replica may then have skipped transactions; see below.
     /// - MariaDB's sequence numbers are out of order, because several servers write in one domain.
     /// - After a MariaDB failover, the new primary's log does not show what the replica lacks. That
     ///   ends when the replica has applied a transaction that the new primary wrote.
+    ///
+    /// # After a reset
+    ///
+    /// Rebuild the replica, run `RESET REPLICA ALL` on it, and point it at the primary after the
+    /// next poll. The source cannot see the data, so any of these observations counts as a repair:
+    ///
+    /// - A poll finds the replica without its channel.
+    /// - The replica was repointed while it kept running. MySQL shows that by a new relay log.
+    ///   MariaDB shows it by clearing `Slave_received_heartbeats`, so the repointing goes unnoticed
+    ///   if the primary was never idle for long enough to send a heartbeat.
+    /// - The replica follows a new primary, and had not resumed replication from the old one.
+    /// - A MariaDB replica has applied the whole new log.
     pub fn primary(mut self, source: impl Into<ConnectionSource>) -> Self {
         self.primary = Some(Primary::new(source.into()));
         self
@@ -239,6 +249,7 @@ impl LagSource for MysqlReplica {
 
         let mut readings = Readings::new();
         let replica = Server::query(&self.replica).await?;
+        lock(&self.reset).observe_channels(&replica);
         if replica.is_primary()
             && let Some(connection) = &self.primary
             && let Ok(primary) = query_leader(&self.name, connection.query()).await

@@ -10,19 +10,15 @@ use std::sync::Mutex;
 use health_core::integration::lock;
 use health_lag::SourceError;
 
+use super::channel_mark::{ChannelMark, start_time};
 use super::mariadb_gtids::{MariadbGtids, position};
-use super::query::{explain, source_error};
-use super::relay_log::RelayLog;
 use super::topology::Server;
 use super::transactions::Gtids;
-use crate::availability::optional_rows;
 use crate::connection::ConnectionSource;
 use crate::replication::Channel;
 
 pub(super) const SKIPPED: &str = "it may have skipped transactions, because the binary log of its primary was \
-    reset or truncated; rebuild it, and point it at the primary again";
-const COMMANDS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN \
-    ('Com_change_master', 'Com_change_replication_source', 'Com_reset', 'Uptime')";
+    reset or truncated; rebuild it, run RESET REPLICA ALL on it, and point it at the primary after the next poll";
 
 /// Adds the GTIDs of one poll to `watch`, and returns whether the replica may have skipped
 /// transactions. `applied` must have been read after `channel`, and before `written`.
@@ -38,11 +34,19 @@ pub(super) async fn may_have_skipped(
         return Ok(false);
     }
 
-    // The commands lie between two statuses, so the later one shows the effect of each.
-    let commands = Commands::query(replica).await?;
+    // The status lies between two start times, so that it is known to be from that process.
+    let started = start_time(replica, applied).await?;
     let later = Server::query(replica).await?;
-    observation.update(later.channel(Some(&channel.name))?, applied, written)?;
-    Ok(lock(watch).observe(&observation, commands))
+    let is_same_process = start_time(replica, applied).await? == started;
+    let later = later.channel(Some(&channel.name))?;
+    let mark = ChannelMark::new(later, started.filter(|_| is_same_process));
+
+    // The first status is older than `applied`, so its counts may lack the transactions that show a
+    // reset.
+    if observation.sign.is_none() {
+        observation.counts = Observation::new(later, applied, written)?.counts;
+    }
+    Ok(lock(watch).observe(&observation, mark))
 }
 
 /// What the GTIDs of one poll show of a reset.
@@ -74,9 +78,6 @@ struct Observation {
     /// The SQL thread runs.
     applies: bool,
     counts: Option<Counts>,
-    /// The relay log before and after the [`Commands`] were read.
-    relay_log: RelayLog,
-    later_relay_log: RelayLog,
     /// The id of the server that has answered as the primary.
     primary_id: u64,
     /// The id of the server that the replica follows.
@@ -89,8 +90,6 @@ impl Observation {
             sign: None,
             applies: channel.applies,
             counts: None,
-            relay_log: RelayLog::new(channel),
-            later_relay_log: RelayLog::new(channel),
             primary_id: written.server_id(),
             followed_id: channel.primary_id,
         };
@@ -120,20 +119,9 @@ impl Observation {
         Ok(observation)
     }
 
-    /// Adds a later status of the `channel`.
-    fn update(
-        &mut self,
-        channel: &Channel,
-        applied: &Gtids,
-        written: &Gtids,
-    ) -> Result<(), SourceError> {
-        self.later_relay_log = RelayLog::new(channel);
-        // The first status is older than `applied`, so its counts may lack the transactions that
-        // show a reset.
-        if self.sign.is_none() {
-            self.counts = Self::new(channel, applied, written)?.counts;
-        }
-        Ok(())
+    /// The id of the primary, if the replica follows it directly.
+    fn followed_primary(&self) -> Option<u64> {
+        (self.followed_id == self.primary_id).then_some(self.primary_id)
     }
 }
 
@@ -153,8 +141,8 @@ impl Counts {
             .iter()
             .map(|last| received.highest(last.domain));
         let received = numbers.fold(0, u64::saturating_add);
-        Ok(channel.begun_transactions.map(|begun| Self {
-            begun,
+        Ok(channel.attempted_transactions.map(|attempts| Self {
+            begun: attempts.saturating_sub(channel.retries),
             received,
             is_idle: is_idle(channel),
         }))
@@ -176,49 +164,6 @@ fn is_idle(channel: &Channel) -> bool {
     channel.waits_for_events && channel.executed == channel.received
 }
 
-/// Counts the `CHANGE MASTER` and `RESET` statements that a replica has run since it started. An
-/// operator runs them to rebuild a replica, or to point it at a primary.
-///
-/// The count includes refused statements, so it means nothing without a new [`RelayLog`]. That log
-/// alone is not enough either: with GTIDs, MariaDB also starts it again after a plain `STOP SLAVE`
-/// and `START SLAVE`, and then has the same status as after a `CHANGE MASTER`.
-#[derive(Clone, Copy, Debug, Default)]
-struct Commands {
-    count: u64,
-    uptime: u64,
-}
-
-impl Commands {
-    async fn query(replica: &ConnectionSource) -> Result<Self, SourceError> {
-        let rows = explain(replica, |deadline| {
-            optional_rows(replica, COMMANDS, deadline)
-        })
-        .await;
-        let mut commands = Self::default();
-        for row in rows.map_err(source_error)? {
-            let value: u64 = row.value(1).unwrap_or(0);
-            if row.value::<String>(0).as_deref() == Some("Uptime") {
-                commands.uptime = value;
-            } else {
-                commands.count = commands.count.saturating_add(value);
-            }
-        }
-        Ok(commands)
-    }
-
-    fn has_restarted_since(self, earlier: Self) -> bool {
-        self.uptime < earlier.uptime
-    }
-
-    fn has_run_since(self, earlier: Self) -> bool {
-        if self.has_restarted_since(earlier) {
-            self.count > 0
-        } else {
-            self.count > earlier.count
-        }
-    }
-}
-
 /// Follows a replica from the first sign of a reset until there is evidence that it is sound.
 #[derive(Debug, Default)]
 pub(super) struct ResetWatch(Option<Suspicion>);
@@ -226,19 +171,19 @@ pub(super) struct ResetWatch(Option<Suspicion>);
 #[derive(Debug, Default)]
 struct Suspicion {
     is_certain: bool,
-    /// An operator has rebuilt or repointed the replica.
+    /// An operator has set up the channel again.
     is_reconfigured: bool,
-    /// The server that the replica followed at the last sign, unless that was the primary. After a
-    /// failover, the primary's address may still lead to a server that has lost the end of its log.
-    successor_id: Option<u64>,
+    /// The server that answered as the primary at the last sign.
+    reset_id: u64,
+    /// The replica still followed that server when the sign was gone, so it is past the gap.
+    has_resumed: bool,
     /// The sequence number of the last [`Sign::Possible`].
     number: u64,
     /// How many transactions the replica has begun since the last sign.
     begun: u64,
     /// The replica's counters at the previous poll.
     last_begun: u64,
-    last_commands: Commands,
-    last_relay_log: RelayLog,
+    last_mark: ChannelMark,
 }
 
 impl ResetWatch {
@@ -247,14 +192,18 @@ impl ResetWatch {
         self.0.is_some() || observation.sign.is_some()
     }
 
+    /// Notices that the doubted channel was removed from `replica`. Call it in each poll.
+    pub(super) fn observe_channels(&mut self, replica: &Server) {
+        if let Some(suspicion) = &mut self.0 {
+            let channel = replica.channel(Some(&suspicion.last_mark.name));
+            suspicion.is_reconfigured |= channel.is_err();
+        }
+    }
+
     /// Returns whether the replica may have skipped transactions.
-    fn observe(&mut self, observation: &Observation, commands: Commands) -> bool {
-        let suspicion = self.0.get_or_insert_with(|| Suspicion {
-            last_commands: commands,
-            last_relay_log: observation.relay_log,
-            ..Suspicion::default()
-        });
-        suspicion.update(observation, commands);
+    fn observe(&mut self, observation: &Observation, mark: ChannelMark) -> bool {
+        let suspicion = self.0.get_or_insert_default();
+        suspicion.update(observation, mark);
         if observation.sign.is_none() && suspicion.is_refuted(observation) {
             self.0 = None;
         }
@@ -265,34 +214,30 @@ impl ResetWatch {
 }
 
 impl Suspicion {
-    fn update(&mut self, observation: &Observation, commands: Commands) {
+    fn update(&mut self, observation: &Observation, mark: ChannelMark) {
         if observation.sign.is_some() && observation.applies {
             // The operator has finished, and the replica still has its old position.
             self.is_reconfigured = false;
         }
-        let has_run_commands = commands.has_run_since(self.last_commands)
-            && observation
-                .later_relay_log
-                .is_new_since(self.last_relay_log);
-        self.is_reconfigured |= has_run_commands;
+        let is_new = mark.is_new_since(&self.last_mark);
+        self.is_reconfigured |= is_new;
+
         if observation.sign.is_some() {
-            self.successor_id =
-                Some(observation.followed_id).filter(|id| *id != observation.primary_id);
+            self.reset_id = observation.primary_id;
+        } else if observation.followed_primary() == Some(self.reset_id) {
+            self.has_resumed = true;
         }
 
         if let Some(counts) = observation.counts {
-            // A restart and `RESET SLAVE ALL` start the counter again. It also falls for a moment
-            // when a parallel worker retries a transaction.
-            let is_reset = has_run_commands && counts.begun < self.last_begun;
-            if is_reset || commands.has_restarted_since(self.last_commands) {
+            // The counter also falls for a moment when a parallel worker retries a transaction.
+            if is_new || mark.has_restarted_since(&self.last_mark) {
                 self.last_begun = 0;
             }
             let new = counts.begun.saturating_sub(self.last_begun);
             self.begun = self.begun.saturating_add(new);
             self.last_begun += new;
         }
-        self.last_commands = commands;
-        self.last_relay_log = observation.relay_log;
+        self.last_mark = mark;
 
         match (observation.sign, observation.counts) {
             (Some(Sign::Certain), _) => {
@@ -312,8 +257,11 @@ impl Suspicion {
     }
 
     fn is_refuted(&self, observation: &Observation) -> bool {
+        // In a failover, the former primary may have lost the end of its log.
+        let successor = observation.followed_primary();
+        let has_moved = !self.has_resumed && successor.is_some_and(|id| id != self.reset_id);
         self.is_reconfigured
-            || self.successor_id == Some(observation.primary_id)
+            || has_moved
             || observation.counts.is_some_and(|counts| {
                 let has_whole_log = self.begun >= counts.received;
                 let numbers_have_continued = counts.is_idle && counts.received > self.number;
@@ -325,14 +273,13 @@ impl Suspicion {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lag::relay_log::tests::running;
 
     const RESET: Option<Sign> = Some(Sign::Certain);
     const PAST_25: Option<Sign> = Some(Sign::Possible(25));
 
     /// The sign, whether the SQL thread runs, the begun transactions, the received sequence number,
-    /// the operator's commands, the uptime, and the offset in the relay log.
-    type Poll = (Option<Sign>, bool, u64, u64, u64, u64, u64);
+    /// and the start time of the server.
+    type Poll = (Option<Sign>, bool, u64, u64, u64);
 
     fn observation(sign: Option<Sign>, begun: u64, received: u64, is_idle: bool) -> Observation {
         Observation {
@@ -343,37 +290,41 @@ mod tests {
                 received,
                 is_idle,
             }),
-            relay_log: RelayLog::default(),
-            later_relay_log: RelayLog::default(),
             primary_id: 1,
             followed_id: 1,
         }
     }
 
-    fn last_verdict(polls: impl IntoIterator<Item = (Observation, Commands)>) -> bool {
+    fn last_verdict(polls: impl IntoIterator<Item = (Observation, ChannelMark)>) -> bool {
         let mut watch = ResetWatch::default();
         let mut verdict = false;
-        for (observation, commands) in polls {
-            verdict = watch.needs(&observation) && watch.observe(&observation, commands);
+        for (observation, mark) in polls {
+            verdict = watch.needs(&observation) && watch.observe(&observation, mark);
         }
         verdict
     }
 
     fn may_have_skipped(polls: &[Poll]) -> bool {
         last_verdict(polls.iter().map(|poll| {
-            let &(sign, applies, begun, received, count, uptime, relayed) = poll;
+            let &(sign, applies, begun, received, started) = poll;
             let observation = Observation {
                 applies,
-                relay_log: running(2, relayed),
-                later_relay_log: running(2, relayed),
                 ..observation(sign, begun, received, true)
             };
-            (observation, Commands { count, uptime })
+            let channel = Channel {
+                attempted_transactions: Some(begun),
+                ..Channel::default()
+            };
+            (observation, ChannelMark::new(&channel, Some(started)))
         }))
     }
 
-    fn without_commands(observations: &[Observation]) -> bool {
-        last_verdict(observations.iter().map(|seen| (*seen, Commands::default())))
+    fn on_one_channel(observations: &[Observation]) -> bool {
+        last_verdict(
+            observations
+                .iter()
+                .map(|seen| (*seen, ChannelMark::default())),
+        )
     }
 
     #[test]
@@ -387,75 +338,64 @@ mod tests {
             for (begun, received) in busy {
                 polls.push(observation(None, begun, received, false));
             }
-            assert_eq!(without_commands(&polls), expected, "{case}");
+            assert_eq!(on_one_channel(&polls), expected, "{case}");
         }
     }
 
     #[test]
     fn a_former_primary_that_lost_its_log_does_not_count_against_its_successor() {
-        for (case, followed_id, primary_id, expected) in [
-            ("the address moves to the successor", 2, 2, false),
-            ("a cascade", 2, 1, true),
-            ("another server answers", 1, 2, true),
-        ] {
-            let first = Observation {
-                followed_id,
-                ..observation(RESET, 25, 25, true)
-            };
-            let second = Observation {
-                primary_id,
-                followed_id,
-                ..observation(None, 30, 30, true)
-            };
-            assert_eq!(without_commands(&[first, second]), expected, "{case}");
+        /// The followed server and the primary, at the sign and afterwards.
+        type Servers = [(u64, u64)];
+        let cases: &[(&str, &Servers, bool)] = &[
+            (
+                "the address moves to the successor",
+                &[(2, 1), (2, 2)],
+                false,
+            ),
+            ("it moves late", &[(2, 1), (2, 1), (2, 2)], false),
+            ("a cascade", &[(2, 1), (2, 1)], true),
+            ("another server answers", &[(1, 1), (1, 2)], true),
+            ("repointed", &[(1, 1), (1, 2), (2, 2)], false),
+            ("repointed after the gap", &[(1, 1), (1, 1), (2, 2)], true),
+        ];
+        for (case, servers, expected) in cases {
+            let mut polls = vec![observation(None, 30, 30, true); servers.len()];
+            polls[0] = observation(RESET, 25, 25, true);
+            for (poll, servers) in polls.iter_mut().zip(*servers) {
+                (poll.followed_id, poll.primary_id) = *servers;
+            }
+            assert_eq!(on_one_channel(&polls), *expected, "{case}");
         }
     }
 
     #[test]
     fn a_reset_is_remembered_until_the_replica_is_repaired() {
-        let reset = (RESET, true, 25, 25, 1, 90, 900);
+        let reset = (RESET, true, 25, 25, 1);
         let cases: &[(&str, &[Poll], bool)] = &[
+            ("the numbers pass", &[(None, true, 42, 42, 1)], true),
+            ("a restart", &[(None, true, 17, 42, 9)], true),
+            ("rebuilt", &[(None, true, 0, 42, 1)], false),
+            ("the whole new log", &[(None, true, 67, 42, 1)], false),
             (
-                "the numbers pass",
-                &[(None, true, 42, 42, 1, 91, 950)],
-                true,
-            ),
-            ("a restart", &[(None, true, 17, 42, 0, 3, 600)], true),
-            ("repointed", &[(None, true, 42, 42, 2, 91, 600)], false),
-            (
-                "a refused statement",
-                &[(None, true, 42, 42, 2, 91, 950)],
-                true,
-            ),
-            (
-                "refused, and restarted later",
-                &[
-                    (None, true, 42, 42, 2, 91, 950),
-                    (None, true, 42, 42, 2, 92, 600),
-                ],
-                true,
-            ),
-            ("rebuilt", &[(None, true, 0, 42, 1, 3, 600)], false),
-            (
-                "the whole new log",
-                &[(None, true, 67, 42, 1, 91, 950)],
+                "the same after a restart",
+                &[(None, true, 42, 42, 9)],
                 false,
             ),
             (
-                "repointed in two steps",
+                "rebuilt in two steps",
                 &[
-                    (RESET, false, 25, 25, 2, 91, 4),
-                    (RESET, false, 25, 25, 2, 92, 4),
-                    (None, true, 25, 9, 2, 93, 600),
+                    (RESET, false, 0, 25, 1),
+                    (RESET, false, 0, 25, 1),
+                    (None, true, 0, 9, 1),
                 ],
                 false,
             ),
             (
                 "repointed in vain",
                 &[
-                    (RESET, false, 25, 25, 2, 91, 4),
-                    (RESET, true, 25, 25, 2, 92, 4),
-                    (None, true, 42, 42, 2, 93, 600),
+                    (RESET, false, 0, 25, 1),
+                    (RESET, true, 0, 25, 1),
+                    (None, true, 17, 42, 1),
                 ],
                 true,
             ),
@@ -475,8 +415,8 @@ mod tests {
             ("two were skipped", 1, 3, true),
             ("the numbers have passed since", 40, 42, true),
         ] {
-            let first = (PAST_25, true, 25, 25, 1, 90, 900);
-            let second = (None, true, 25 + begun, received, 1, 91, 950);
+            let first = (PAST_25, true, 25, 25, 1);
+            let second = (None, true, 25 + begun, received, 1);
             assert_eq!(may_have_skipped(&[first, second]), expected, "{case}");
         }
     }

@@ -135,7 +135,7 @@ async fn until_status(replica: &Server, expected: impl Fn(&Row) -> bool) {
     let mut connection = admin(replica.port).await;
     let reached = async {
         loop {
-            let status = connection.query_first("SHOW SLAVE STATUS").await;
+            let status = connection.query_first("SHOW ALL SLAVES STATUS").await;
             if expected(&status.unwrap().unwrap()) {
                 break;
             }
@@ -193,6 +193,7 @@ async fn on_mariadb_a_failover_is_proven_unless_the_successor_was_reset() {
     promote(&first, &replica).await;
     on(&first, "RESET MASTER").await;
     let skipped = write(&first, 2).await;
+    on(&replica, "CHANGE MASTER TO master_heartbeat_period = 0.1").await;
     follow(&replica, &first, "").await;
     is_idle(&replica).await;
     assert_lacks(&replica, &first, skipped).await;
@@ -211,14 +212,20 @@ async fn on_mariadb_a_failover_is_proven_unless_the_successor_was_reset() {
     assert_remembers_reset(&source).await;
 
     // Neither a refused statement nor a restart of replication repairs the replica.
+    let heartbeats = |status: &Row| status.get::<u64, _>("Slave_received_heartbeats");
+    until_status(&replica, |status| heartbeats(status) > Some(0)).await;
     assert_refuses_to_repoint(&replica).await;
     assert_remembers_reset(&source).await;
-    on(&replica, "STOP REPLICA; START REPLICA").await;
-    is_idle(&replica).await;
-    assert_remembers_reset(&source).await;
+    for _ in 0..2 {
+        on(&replica, "STOP REPLICA; START REPLICA").await;
+        is_idle(&replica).await;
+        assert_remembers_reset(&source).await;
+        assert_refuses_to_repoint(&replica).await;
+    }
 
     // The operator has repaired the replica.
     on(&replica, "STOP REPLICA").await;
+    on(&replica, "CHANGE MASTER TO master_heartbeat_period = 30").await;
     follow(&replica, &first, "").await;
     assert_caught_up(&source).await;
 }
@@ -349,7 +356,7 @@ async fn reset(server: &Server) {
 
 #[tokio::test]
 async fn a_replica_that_skips_writes_after_a_reset_is_not_current_until_it_is_rebuilt() {
-    let (primary, replica) = pair().await;
+    let (primary, mut replica) = pair().await;
     let written = write(&primary, 20).await;
     assert_proven(&replica, &primary, written).await;
 
@@ -392,6 +399,13 @@ async fn a_replica_that_skips_writes_after_a_reset_is_not_current_until_it_is_re
     assert_refuses_to_repoint(&replica).await;
     assert_remembers_reset(&source).await;
 
+    // A restart also starts the replica's counters again.
+    assert_refuses_to_repoint(&replica).await;
+    mysql::stop(&mut replica);
+    replica.restart();
+    on(&replica, "START REPLICA").await;
+    assert_remembers_reset(&source).await;
+
     // The replica applies the whole new log.
     on(&replica, "STOP REPLICA").await;
     let rewind = mariadb_or_mysql(
@@ -432,7 +446,7 @@ async fn a_position_from_a_session_is_not_proven_by_a_sample_from_before_a_reset
 
 #[tokio::test]
 async fn a_heartbeat_does_not_prove_a_replica_that_skips_writes_after_a_reset() {
-    let (primary, replica) = pair().await;
+    let (primary, mut replica) = pair().await;
     write(&primary, 20).await;
     let source = Polled::new("r", heartbeat(&replica, &primary).enable_writes());
     let is_proven =
@@ -449,7 +463,11 @@ async fn a_heartbeat_does_not_prove_a_replica_that_skips_writes_after_a_reset() 
     assert!(sample.is_unproven(), "{sample:?}");
     source.remarked("was reset").await;
 
+    // A replica that is restored from a backup starts without a channel.
     on(&replica, "STOP REPLICA; RESET REPLICA ALL").await;
+    mysql::stop(&mut replica);
+    replica.restart();
+    source.unknown("is not a replica").await;
     follow(&replica, &primary, "").await;
     source.sample("a proof", is_proven).await;
 }
