@@ -16,6 +16,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Duration, sleep};
 
+const STALLED: &str = "POST /upload HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nx";
+
 struct Pipes(UnboundedReceiver<DuplexStream>);
 
 impl Listener for Pipes {
@@ -65,12 +67,11 @@ fn start(app: Router, health: &Health) -> (Shutdown, Clients) {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_wait_for_silent_clients_is_excused() {
-    let stalled = "POST /upload HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nx";
     let working = "GET /work HTTP/1.1\r\nhost: a\r\n\r\n";
     // The requests, the result of the server's step, and whether `HealthShutdownSlow` fires.
     let table = [
-        (&[stalled][..], StepResult::Done, false),
-        (&[stalled, working], StepResult::Aborted, true),
+        (&[STALLED][..], StepResult::Done, false),
+        (&[STALLED, working], StepResult::Aborted, true),
     ];
 
     for (requests, result, is_slow) in table {
@@ -101,6 +102,25 @@ async fn only_the_wait_for_silent_clients_is_excused() {
         let note = "cut off 1 connection that was waiting for the client";
         assert!(report.to_string().contains(note), "{report}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn under_axums_own_server_the_report_blames_the_connection_that_holds_a_sender() {
+    let builder = Shutdown::builder(&Health::new()).drain_delay(Duration::from_secs(5));
+    let shutdown = builder.install().unwrap();
+    let (jobs, mut queue) = unbounded_channel();
+    let worker = |_| async move { while queue.recv().await.is_some() {} };
+    let timeout = Duration::from_mins(1);
+    shutdown.spawn_worker("writer", timeout, worker).unwrap();
+    let submit = post(async move |job: Bytes| jobs.send(job).unwrap());
+    let (clients, pipes) = unbounded_channel();
+    let server = axum::serve(Pipes(pipes), Router::new().route("/upload", submit));
+    let _stalled = Clients(clients).send(STALLED).await;
+
+    shutdown.request("test");
+    let report = shutdown.serve(|stop| server.with_graceful_shutdown(stop));
+    let report = report.await.to_string();
+    assert!(report.contains("may still hold a sender"), "{report}");
 }
 
 #[tokio::test(start_paused = true)]
