@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::membership::member::{Fitness, Member};
 use crate::membership::member_list::Observed;
+use crate::store::StoreError;
 
 /// A reservation expires after 5 minutes, so that a restart that does not help cannot block the
 /// other members.
@@ -52,6 +53,8 @@ impl Reservation {
 pub(crate) struct RestartRequest<'a> {
     pub(crate) name: &'a str,
     pub(crate) check: &'a str,
+    /// Whether a failure of the check can make the member unready.
+    pub(crate) counts_for_readiness: bool,
     pub(crate) budget: Option<Budget>,
 }
 
@@ -133,6 +136,18 @@ impl RestartRequest<'_> {
         self.check_limit(restarting, counted.count() + 1)
     }
 
+    /// Decides while the store fails with `error`, and no peer responds.
+    ///
+    /// A check that counts for readiness may fail everywhere, for the same reason as the store. Any
+    /// other check, such as that of the memory, must not wait for the end of an unrelated outage.
+    pub(crate) fn decide_without_sight(&self, error: &StoreError) -> Result<(), String> {
+        // After a conflict the store works, and other members are reserving their restarts.
+        if self.counts_for_readiness || matches!(error, StoreError::Conflict) {
+            return Err(format!("cannot see the other members: {error}"));
+        }
+        Ok(())
+    }
+
     /// Whether `other` is one of the members of which a budget allows its share to restart.
     fn counts(&self, other: &Member) -> bool {
         self.budget.is_none() || other.has_budget(self.check)
@@ -163,6 +178,7 @@ mod tests {
         RestartRequest {
             name,
             check: "db",
+            counts_for_readiness: true,
             budget: share.map(Budget::new),
         }
     }
@@ -249,6 +265,24 @@ mod tests {
         assert!(veto.unwrap_err().starts_with("2 of 4 members"));
         let veto = request("a", Some(0.5)).decide_without_store(&parse("b:- c:web d:web"));
         assert!(veto.unwrap_err().starts_with("1 of 2 members"));
+    }
+
+    #[test]
+    fn without_sight_only_a_check_outside_of_readiness_may_restart() {
+        for (counts_for_readiness, error, permitted) in [
+            (false, StoreError::Unavailable("timeout".into()), true),
+            (false, StoreError::Refused("read-only".into()), true),
+            (false, StoreError::Conflict, false),
+            (true, StoreError::Unavailable("timeout".into()), false),
+            (true, StoreError::Refused("read-only".into()), false),
+        ] {
+            let request = RestartRequest {
+                counts_for_readiness,
+                ..request("a", None)
+            };
+            let found = request.decide_without_sight(&error);
+            assert_eq!(found.is_ok(), permitted, "{request:?}: {error}");
+        }
     }
 
     #[test]

@@ -1,7 +1,11 @@
 //! Vetoes the restart of this member while too many others restart.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use health_core::extension::{CriticalFailure, Guard, Veto};
+use health_core::integration::HumanDuration;
+use tokio::time::timeout;
 
 use super::heartbeats::read_members;
 use crate::availability::restart::{RestartRequest, Restarts};
@@ -9,6 +13,9 @@ use crate::membership::member::{Fitness, Member, is_critical};
 use crate::membership::member_list::Source;
 use crate::shared::Shared;
 use crate::store::{StoreError, keys};
+
+/// Below the 5 s after which the shutdown takes a guard's silence for a veto.
+const STORE_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[async_trait]
 impl Guard for Shared {
@@ -24,6 +31,7 @@ impl Guard for Shared {
         let request = RestartRequest {
             name: &self.me.name,
             check: &failure.check,
+            counts_for_readiness: check.as_deref().is_none_or(is_critical),
             budget: check.and_then(|check| check.spec().budget()),
         };
         let reserved = async {
@@ -32,7 +40,11 @@ impl Guard for Shared {
             let reserve = |restarts: &mut _| reserve_restart(self, restarts, request);
             self.store.update(keys::RESTARTS, reserve).await
         };
-        let decision = match reserved.await {
+        let reserved = timeout(STORE_TIMEOUT, reserved).await.unwrap_or_else(|_| {
+            let message = format!("no response within {}", HumanDuration(STORE_TIMEOUT));
+            Err(StoreError::Unavailable(message.into()))
+        });
+        let decision = match reserved {
             Ok(decision) => decision,
             Err(error) => decide_without_store(self, request, &error),
         };
@@ -69,7 +81,7 @@ fn decide_without_store(
     if is_alone || state.source == Some(Source::Peers) {
         request.decide_without_store(&others)
     } else {
-        Err(format!("cannot see the other members: {error}"))
+        request.decide_without_sight(error)
     }
 }
 
