@@ -50,6 +50,8 @@ pub(crate) struct Shared {
     pub(crate) redaction: Redaction,
     /// Whether a probe before the start was logged.
     pub(crate) warned_unstarted: AtomicBool,
+    /// Whether a client has asked for readiness or health.
+    pub(crate) was_asked: AtomicBool,
     /// Whether a thread watches the runtime. Locked while that thread is started.
     is_runtime_watched: Mutex<bool>,
     /// For how many ticks the watched runtime has not responded.
@@ -79,6 +81,7 @@ impl Shared {
             clock: Clock::new(),
             redaction,
             warned_unstarted: AtomicBool::new(false),
+            was_asked: AtomicBool::new(false),
             is_runtime_watched: Mutex::new(false),
             stalled_ticks: AtomicU32::new(0),
             events,

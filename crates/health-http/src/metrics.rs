@@ -44,6 +44,7 @@ use std::time::{Duration, SystemTime};
 use std::{io, thread};
 
 use health_core::extension::{Metric, MetricSample};
+use health_core::integration::peek;
 use health_core::integration::{WeakHealth, extension_metrics, spawn_thread, to_f64};
 use health_core::model::{Cause, ReadinessOverride};
 use health_core::{CheckState, Health, NodeStatus, Probe, Report, Status};
@@ -146,7 +147,7 @@ fn update_periodically(
 }
 
 fn built_in_metrics(health: &Health) -> Vec<Metric> {
-    let report = health.report();
+    let report = peek::report(health);
     let mut metrics = node_metrics(health, &report);
     metrics.extend(check_metrics(&report));
     metrics.extend(MetricsState::of(health).http_metrics());
@@ -162,9 +163,12 @@ fn node_metrics(health: &Health, report: &Report) -> Vec<Metric> {
     let ratings = Status::ALL
         .iter()
         .map(|status| ([status.as_str()], f64::from(*status == rating)));
-    let probes = Probe::ALL
-        .iter()
-        .map(|probe| ([probe.as_str()], f64::from(health.verdict(*probe).passing)));
+    let probes = Probe::ALL.iter().map(|probe| {
+        (
+            [probe.as_str()],
+            f64::from(peek::verdict(health, *probe).passing),
+        )
+    });
     let overriding = report
         .readiness_override
         .as_ref()

@@ -13,7 +13,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 use std::{env, io, process};
 
-use health_core::integration::lock;
+use health_core::integration::{lock, peek};
 use health_core::model::Phase;
 use health_core::{Health, Probe};
 
@@ -97,7 +97,7 @@ impl SystemdNotifier {
 impl ServiceState {
     fn current(health: &Health, report: Option<ShutdownReport>, deadline: Duration) -> Self {
         let Some(report) = report else {
-            let verdict = health.verdict(Probe::Health);
+            let verdict = peek::verdict(health, Probe::Health);
             return Self {
                 ready: health.verdict(Probe::Startup).passing,
                 stopping: None,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 #[cfg(feature = "admin")]
 use health_core::integration::Summary;
+use health_core::integration::peek;
 use health_core::integration::{lock, record_leader_change};
 use health_core::model::{KeptReady, ReadinessOverride};
 use health_core::{Probe, Reporter};
@@ -238,8 +239,8 @@ fn fitness(shared: &Shared) -> Fitness {
     let Some(health) = shared.health.upgrade() else {
         return Fitness::Ready;
     };
-    match health.report().readiness_override {
-        _ if !health.verdict(Probe::Ready).passing => Fitness::Unready,
+    match peek::report(&health).readiness_override {
+        _ if !peek::verdict(&health, Probe::Ready).passing => Fitness::Unready,
         Some(ReadinessOverride::KeptReady(reason)) if reason != KeptReady::Undecided => {
             Fitness::KeptReady
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use health_core::integration::debug_as_sentence;
+use health_core::integration::peek;
 use health_core::integration::text::trim;
 use health_core::{BoxError, Health};
 use mdns_sd::{Receiver, ServiceDaemon, ServiceEvent, ServiceInfo};
@@ -66,7 +67,7 @@ impl Mdns {
             return Err("expected a name of 1 to 15 letters, digits and hyphens".into());
         }
         let domain = format!("_{service}._udp.local.");
-        let id = health.report().node_id.clone();
+        let id = peek::report(health).node_id.clone();
         let instance = format!("{:016x}", getrandom::u64()?);
         let host = format!("{instance}.local.");
         let info = ServiceInfo::new(&domain, &instance, &host, (), 0, &[(ID, &*id)][..])?;

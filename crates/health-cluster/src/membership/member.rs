@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use health_core::integration::extension_state;
+use health_core::integration::peek;
 use health_core::model::{Cause, Lifecycle, Phase, ReadinessOverride};
 use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Report, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -193,7 +194,7 @@ impl Default for Member {
 impl Member {
     /// The node of `health` at this moment.
     pub(crate) fn new(health: &Health, id: MemberId) -> Self {
-        let report = health.report();
+        let report = peek::report(health);
         let mut failing = Vec::new();
         let mut critical = Vec::new();
         let mut budgets = Vec::new();
@@ -219,7 +220,7 @@ impl Member {
             id: id.name,
             incarnation: id.incarnation,
             status: own_status(&report),
-            ready: health.verdict(Probe::Ready).passing,
+            ready: peek::verdict(health, Probe::Ready).passing,
             maintenance: match &report.readiness_override {
                 Some(ReadinessOverride::Maintenance(reason)) => Some(reason.to_string()),
                 _ => None,

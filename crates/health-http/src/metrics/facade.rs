@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::{io, mem};
 
 use health_core::extension::{Extension, Metric, MetricKind};
+use health_core::integration::peek;
 use health_core::integration::{WeakHealth, lock};
 use health_core::{EventKind, Health};
 
@@ -60,7 +61,7 @@ pub fn publish(health: &Health) -> io::Result<()> {
     };
     update_periodically(health, update).inspect_err(|_| health.detach(NAME))?;
     // A quick shutdown may flush the exporter before the next periodic update.
-    let mut events = health.subscribe();
+    let mut events = peek::subscribe(health);
     health.spawn(async move {
         while let Some(event) = events.next().await {
             if let EventKind::Lifecycle { .. } | EventKind::Missed { .. } = event.kind {
