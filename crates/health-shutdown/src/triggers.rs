@@ -5,6 +5,7 @@ pub(crate) mod critical;
 pub(crate) mod failures;
 pub(crate) mod panics;
 pub(crate) mod policy;
+pub(crate) mod policy_check;
 mod recovery;
 pub(crate) mod signals;
 pub(crate) mod supervisor;

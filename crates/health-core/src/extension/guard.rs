@@ -9,8 +9,8 @@ use thiserror::Error;
 /// guard for a disruption budget, or a switch for operators.
 ///
 /// A guard that times out or panics also vetoes the shutdown. After a veto the node keeps running,
-/// and the guard is asked again later. A veto does not affect readiness. By default the failing
-/// check keeps the node unready, but a check with `probes(Probe::Health)` leaves it ready.
+/// and the guard is asked again within 10 s. A veto does not affect readiness. By default the
+/// failing check keeps the node unready, but a check with `probes(Probe::Health)` leaves it ready.
 ///
 /// # Examples
 ///

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
+use health_core::extension::Veto;
 use health_core::model::Cause;
 use health_core::{CheckState, CheckStatus, Probe};
 
 use super::policy::CriticalPolicy;
 
-/// After a veto the guards are asked again after this time, which doubles with each further veto.
-pub(super) const FIRST_RETRY: Duration = Duration::from_secs(5);
-const MAX_RETRY: Duration = Duration::from_mins(5);
+/// After a veto the guards are asked again after this time.
+pub(super) const RETRY: Duration = Duration::from_secs(5);
 
 /// A failing check that can begin a shutdown.
 #[derive(Clone, Debug)]
@@ -59,7 +59,7 @@ struct FailingCheck {
     last_success: Option<SystemTime>,
     confirmed: bool,
     fails_liveness: bool,
-    vetoes: u32,
+    last_veto: Option<Veto>,
     first_veto: Option<Instant>,
     /// `None` if the failure is ignored until the check recovers.
     next_attempt: Option<Instant>,
@@ -113,7 +113,7 @@ impl FailureTracker {
                     last_success: check.last_success,
                     confirmed: false,
                     fails_liveness: check.fails_liveness,
-                    vetoes: 0,
+                    last_veto: None,
                     first_veto: None,
                     next_attempt: Some(now),
                 });
@@ -145,14 +145,26 @@ impl FailureTracker {
     /// timed out.
     pub(crate) fn veto(&mut self, check: &str, now: Instant) -> Option<Duration> {
         let failure = self.by_check.get_mut(check)?;
-        let mut retry = MAX_RETRY.min(FIRST_RETRY * 2_u32.pow(failure.vetoes.min(10)));
+        let mut retry = RETRY;
         if failure.fails_liveness {
             let vetoed_for = now - *failure.first_veto.get_or_insert(now);
             retry = retry.min(self.policy.veto_timeout.saturating_sub(vetoed_for));
         }
-        failure.vetoes += 1;
         failure.next_attempt = Some(now + retry);
         (!retry.is_zero()).then_some(retry)
+    }
+
+    /// Whether a guard has vetoed the shutdown for this failure.
+    pub(crate) fn was_vetoed(&self, check: &str) -> bool {
+        let failure = self.by_check.get(check);
+        failure.is_some_and(|failure| failure.last_veto.is_some())
+    }
+
+    /// Records the reason of a veto; `true` if it differs from the previous one.
+    pub(crate) fn replace_reason(&mut self, check: &str, veto: &Veto) -> bool {
+        let failure = self.by_check.get_mut(check);
+        failure
+            .is_some_and(|failure| failure.last_veto.replace(veto.clone()).as_ref() != Some(veto))
     }
 
     /// Ignores the check until it recovers.
@@ -232,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vetoed_failure_is_retried_with_backoff_and_delays_no_other() {
+    fn a_vetoed_failure_is_retried_at_a_steady_interval_and_delays_no_other() {
         let mut now = clock::instant();
         let check = |name| CheckObservation {
             name,
@@ -252,7 +264,7 @@ mod tests {
             retries.push(retry.as_secs());
             now += retry;
         }
-        assert_eq!(retries, [5, 10, 20, 40, 80, 160, 300, 300]);
+        assert_eq!(retries, [5; 8]);
         failures.ignore("a");
         failures.ignore("b");
         assert_eq!(due(&failures, now + secs(1_000)), None);

@@ -60,15 +60,6 @@ pub struct CriticalPolicy {
     extension_guards: bool,
 }
 
-/// A setting of a policy that does not fit the registered checks, as a line for the log.
-#[derive(Debug)]
-pub(crate) enum PolicyProblem {
-    /// The policy may cover other checks than its author intended.
-    Error(String),
-    /// The setting has no effect.
-    Warning(String),
-}
-
 impl CriticalPolicy {
     /// Creates a policy that shuts down when a critical check has been unhealthy for `time`.
     ///
@@ -99,10 +90,10 @@ impl CriticalPolicy {
 
     /// Limits the policy to the checks with these names. By default it covers every critical check.
     ///
-    /// Name the faults that a restart repairs. If a name is not that of a critical check,
-    /// [`Shutdown::run`](crate::Shutdown::run) logs an error that lists the critical checks. The
-    /// service still starts and no probe fails, because the check may be registered later. The
-    /// policy covers it from then on.
+    /// Name the faults that a restart repairs. While a name is not that of a critical check, the
+    /// node is degraded, and its `critical-policy` check says why. No probe fails, because the
+    /// check may be registered later. The names are first compared when
+    /// [`Shutdown::run`](crate::Shutdown::run) has been called and the startup tasks have succeeded.
     pub fn only(mut self, names: impl IntoIterator<Item: Into<String>>) -> Self {
         let only = self.only.get_or_insert_default();
         only.extend(names.into_iter().map(Into::into));
@@ -111,7 +102,7 @@ impl CriticalPolicy {
 
     /// Excludes the checks with these names from the policy.
     ///
-    /// Use it for a dependency that all replicas share. An unknown name is logged as an error, as
+    /// Use it for a dependency that all replicas share. An unknown name degrades the node, as
     /// in [`only`](Self::only). Neither method applies to workers: a failed worker always shuts the
     /// service down.
     pub fn except(mut self, names: impl IntoIterator<Item: Into<String>>) -> Self {
@@ -141,9 +132,8 @@ impl CriticalPolicy {
     /// Adds a guard, which can veto the shutdown.
     ///
     /// Use it to postpone a restart that would do harm, for example during a backup. A guard that
-    /// panics or does not respond within 5 s counts as a veto. After a veto, the guards are asked
-    /// again in 5 s. If the failure is that of a check and not of a worker, the interval doubles
-    /// with each veto, up to 5 min.
+    /// panics or does not respond within 5 s counts as a veto. After each veto, the guards are
+    /// asked again within 10 s. The log has a line for the first veto, and for each new reason.
     pub fn guard(mut self, guard: impl Guard) -> Self {
         self.guards.push(Arc::new(guard));
         self
@@ -200,10 +190,10 @@ impl CriticalPolicy {
         guards
     }
 
-    /// Compares the names in the policy with the checks of `report`.
-    pub(crate) fn problems(&self, report: &Report) -> Vec<PolicyProblem> {
-        let critical_checks = list_critical_checks(report);
-        let mut problems = Vec::new();
+    /// Explains the names because of which the policy may cover other checks than its author
+    /// intended; `None` if there are none.
+    pub(crate) fn mismatch(&self, report: &Report) -> Option<String> {
+        let mut mismatches = Vec::new();
         for name in self.only.iter().flatten() {
             let mismatch = match report.check(name) {
                 None => "no such check is registered",
@@ -213,30 +203,43 @@ impl CriticalPolicy {
                 }
                 Some(_) => continue,
             };
-            problems.push(PolicyProblem::Error(format!(
-                "the critical policy names `{name}` in `only`, but {mismatch}; {critical_checks}"
-            )));
+            mismatches.push(format!("`{name}` in `only`, but {mismatch}"));
         }
         for name in &self.except {
-            let subject = format!("the critical policy names `{name}` in `except`");
-            match report.check(name) {
-                // After a typo the policy covers the check that was to be excluded, such as a
-                // shared database.
-                None => problems.push(PolicyProblem::Error(format!(
-                    "{subject}, but no such check is registered; {critical_checks}"
-                ))),
-                Some(check) if !is_critical(check) => problems.push(PolicyProblem::Warning(
-                    format!("{subject}, but that check is not critical; {critical_checks}"),
-                )),
-                Some(_) => {}
+            if report.check(name).is_none() {
+                mismatches.push(format!(
+                    "`{name}` in `except`, but no such check is registered"
+                ));
             }
         }
-        if problems.is_empty() && !report.checks.iter().any(|check| self.covers(check)) {
-            problems.push(PolicyProblem::Warning(format!(
-                "the critical policy covers no check; {critical_checks}"
-            )));
+
+        (!mismatches.is_empty()).then(|| {
+            let mismatches = mismatches.join(", and ");
+            let critical_checks = list_critical_checks(report);
+            format!("the critical policy names {mismatches}; {critical_checks}")
+        })
+    }
+
+    /// Explains the settings that are harmless, but have no effect on the checks of `report`.
+    pub(crate) fn warnings(&self, report: &Report) -> Vec<String> {
+        let critical_checks = list_critical_checks(report);
+        let mut warnings = Vec::new();
+        for name in &self.except {
+            if report.check(name).is_some_and(|check| !is_critical(check)) {
+                warnings.push(format!(
+                    "the critical policy names `{name}` in `except`, but that check is not critical; \
+                     {critical_checks}"
+                ));
+            }
         }
-        problems
+
+        let covers_a_check = report.checks.iter().any(|check| self.covers(check));
+        if !covers_a_check && warnings.is_empty() && self.mismatch(report).is_none() {
+            warnings.push(format!(
+                "the critical policy covers no check; {critical_checks}"
+            ));
+        }
+        warnings
     }
 }
 

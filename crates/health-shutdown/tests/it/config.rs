@@ -58,7 +58,7 @@ async fn a_wrong_name_in_the_configuration_is_logged_once() {
         (json!({"except": ["bd"]}), "`bd` in `except`"),
     ] {
         let lines = configured_policy_lines("memory", options).await;
-        assert_one_line(&lines, &["ERROR", problem, "`db`, `memory`"]);
+        assert_one_line(&lines, &["check is degraded", problem, "`db`, `memory`"]);
     }
 }
 

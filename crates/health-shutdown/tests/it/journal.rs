@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use health_core::Health;
 use health_core::integration::extension_metrics;
+use health_core::{Health, Probe};
 use health_shutdown::{Shutdown, ShutdownBuilder, Step, StepContext};
 use tokio::time::Instant;
 
@@ -57,6 +57,8 @@ impl Journal {
 
 /// A shutdown whose failures leave the output of the tests readable.
 pub(crate) fn in_process(health: &Health) -> ShutdownBuilder {
+    // Stands for a load balancer, so that the drain delay is the same in a container.
+    let _ = health.verdict(Probe::Ready);
     Shutdown::builder(health).print_report(false)
 }
 

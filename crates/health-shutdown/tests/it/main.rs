@@ -39,6 +39,7 @@ mod shortage;
 mod spare_time;
 mod startup;
 mod steps;
+mod tasks;
 mod termination;
 mod workers;
 

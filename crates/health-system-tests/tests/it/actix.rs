@@ -383,3 +383,34 @@ async fn after_a_fatal_error_a_request_in_flight_does_not_keep_the_port_serving(
     let (report, ()) = tokio::join!(shutdown.run(), client);
     assert!(!report.overran, "{report}");
 }
+
+#[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "as a pool drives its connection")]
+async fn a_task_of_a_handler_can_use_a_connection_of_its_worker_during_the_drain() {
+    let (health, shutdown) = node();
+    let shutdown = shutdown.install().unwrap();
+    let (sent, mut results) = mpsc::channel(1);
+    let state = (shutdown.clone(), health.clone(), sent);
+    let address = serve(&shutdown, HealthMiddleware::new(&health), move |app| {
+        let state = state.clone();
+        let sign_up = move || {
+            let (shutdown, health, sent) = state.clone();
+            async move {
+                let connection = tokio::spawn(async move {
+                    health.streams_closed().await;
+                    sleep(Duration::from_millis(300)).await;
+                });
+                let mail = async move { sent.send(connection.await.is_ok()).await };
+                shutdown.spawn_task("mail", mail);
+                "accepted"
+            }
+        };
+        app.route("/sign-up", web::to(sign_up));
+    });
+    let request = send(address, "GET /sign-up", "connection: close\r\n").await;
+    expect(request, "accepted").await;
+
+    shutdown.request("a test");
+    assert_eq!(shutdown.run().await.exit_code(), 0);
+    assert_eq!(results.try_recv(), Ok(true));
+}

@@ -33,6 +33,7 @@ mod recovery;
 mod saved_state;
 mod secrets;
 mod serve;
+mod shop;
 mod shutdown_guide;
 mod startup;
 mod stored_formats;

@@ -11,10 +11,6 @@ use health_testkit::postgres;
 
 include!(concat!(env!("OUT_DIR"), "/adopt.rs"));
 
-mod tracker {
-    include!(concat!(env!("OUT_DIR"), "/tracker.rs"));
-}
-
 mod starting {
     include!(concat!(env!("OUT_DIR"), "/migrate.rs"));
 }
@@ -82,15 +78,13 @@ async fn an_adopted_task_is_cancelled_and_a_spawned_one_finishes() {
     let health = Health::new();
     let shutdown = Shutdown::new(&health).unwrap();
     adopt(&shutdown).unwrap();
-    let tasks = health_shutdown::TaskTracker::new();
-    tracker::wait_for(tasks.clone(), &shutdown).unwrap();
     health.start().unwrap();
     sleep(Duration::from_mins(5)).await;
     assert!(!shutdown.is_announced());
 
     let is_sent = Arc::new(AtomicBool::new(false));
     let sent = Arc::clone(&is_sent);
-    tasks.spawn(async move {
+    shutdown.spawn_task("mail", async move {
         sleep(Duration::from_secs(12)).await;
         sent.store(true, Ordering::Relaxed);
     });
@@ -105,7 +99,6 @@ async fn the_recipes_are_accepted_with_the_shortest_deadline_of_a_platform() {
     let shutdown = Shutdown::builder(&Health::new()).deadline(Duration::from_secs(4));
     let shutdown = shutdown.drain_delay(Duration::ZERO).install().unwrap();
     adopt(&shutdown).unwrap();
-    tracker::wait_for(health_shutdown::TaskTracker::new(), &shutdown).unwrap();
     let pool = sqlx::PgPool::connect_lazy("postgres://127.0.0.1:1/none");
     closing::attach(&shutdown, pool.unwrap());
 }

@@ -214,7 +214,6 @@ async fn replicas_with_a_failure_outside_of_readiness_take_turns_and_stay_ready_
     service.deploy(["a", "b", "c"]).await;
     service.set_passing([false; 3]);
     for turn in 1..=3 {
-        // After a veto the replicas back off, so their turns come after about 2, 3 and 7 minutes.
         let were_ready = service.run(3).await;
         assert_eq!(were_ready.iter().filter(|ready| **ready).count(), 2);
         assert_eq!(service.restarted(), turn);
