@@ -161,12 +161,12 @@ fn describe<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<String> {
         }
     }
 
-    let named = counts.into_iter().map(|(name, count)| match count {
+    let listed = counts.into_iter().map(|(name, count)| match count {
         1 => format!("the task `{name}`"),
         _ => format!("{count} tasks named `{name}`"),
     });
     let others = (others > 0).then(|| format!("{others} more of the tasks"));
-    named.chain(others).collect()
+    listed.chain(others).collect()
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@ mod state {
     include!(concat!(env!("OUT_DIR"), "/persist.rs"));
 }
 
+#[expect(clippy::unused_async, reason = "axum requires an async handler")]
 mod mail {
     include!(concat!(env!("OUT_DIR"), "/sign_up.rs"));
 

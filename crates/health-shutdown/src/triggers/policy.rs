@@ -93,7 +93,8 @@ impl CriticalPolicy {
     /// Name the faults that a restart repairs. While a name is not that of a critical check, the
     /// node is degraded, and its `critical-policy` check says why. No probe fails, because the
     /// check may be registered later. The names are first compared when
-    /// [`Shutdown::run`](crate::Shutdown::run) has been called and the startup tasks have succeeded.
+    /// [`Shutdown::run`](crate::Shutdown::run) has been called and the startup tasks have
+    /// succeeded.
     pub fn only(mut self, names: impl IntoIterator<Item: Into<String>>) -> Self {
         let only = self.only.get_or_insert_default();
         only.extend(names.into_iter().map(Into::into));
