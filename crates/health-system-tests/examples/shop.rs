@@ -16,7 +16,6 @@ use clap::Parser;
 use health_cluster::Cluster;
 use health_core::{CheckExt, Health, Probe, Registration, check_fn};
 use health_http::HealthService;
-use health_http::axum::RouterExt;
 use health_postgres::PostgresStore;
 use health_shutdown::{CriticalPolicy, Phase, Shutdown, Step};
 use tokio::io::AsyncReadExt;
@@ -124,13 +123,10 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
         .route("/order/{order}", get(order))
         .route("/sign-up/{address}", get(sign_up))
         .route("/late-sign-up", get(late_sign_up))
-        .with_state(shutdown.clone())
-        .with_health(endpoints);
+        .with_state(shutdown.clone());
 
-    let server = axum::serve(listener, app);
-    let report = shutdown
-        .serve(|stop| server.with_graceful_shutdown(stop))
-        .await;
+    let server = health_http::axum::serve(listener, app, endpoints);
+    let report = shutdown.serve(server).await;
     Ok(report.exit_process())
 }
 
