@@ -92,7 +92,7 @@ impl Engine {
             next_due: Moment::NEVER,
             report: None,
             status_since: start_time,
-            changes: Changes::default(),
+            changes: Changes::new(start_time),
             effects: Vec::new(),
             identity,
             start_time,

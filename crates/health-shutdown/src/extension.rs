@@ -1,4 +1,4 @@
-//! Contributes the shutdown's phase, report and metrics to the node.
+//! Contributes the shutdown's phase, explanation, report and metrics to the node.
 
 use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,6 +19,7 @@ impl Extension for ShutdownExtension {
     fn state(&self, state: &mut ExtensionState) {
         if let Some(shutdown) = self.0.upgrade() {
             state.shutdown_phase = shutdown.report().and_then(|report| report.phase);
+            state.stopping = shutdown.progress.get().map(|progress| progress.explain());
             state.has_failed = shutdown.has_failed.load(Ordering::Acquire);
         }
     }

@@ -4,11 +4,17 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use health_core::integration::{Redaction, lock};
+use health_core::integration::{HumanDuration, Redaction, Stopping, lock, truncate};
+use health_core::model::Phase;
 use tokio::task;
 
 use crate::clock;
 use crate::report::{Cause, FatalError, Reason, ShutdownReport, StepReport, StepResult};
+
+/// How many of the running steps an explanation names.
+const MAX_NAMED_STEPS: usize = 3;
+/// The longest text of an explanation, in bytes. A cluster stores it in each heartbeat.
+const MAX_TEXT: usize = 512;
 
 /// The number of a step, in the order in which the steps were added.
 pub(crate) type StepId = usize;
@@ -72,6 +78,22 @@ impl ShutdownProgress {
         report
     }
 
+    /// Says why the node stops and what it waits for, for the page and the other members.
+    pub(crate) fn explain(&self) -> Stopping {
+        let reason = match &self.public_reason {
+            // This text is already a sentence.
+            Reason::Panic(text) => text.clone(),
+            reason => reason.to_string(),
+        };
+        let waiting_for = waiting_for(&self.report(), self.drain_delay);
+
+        let sanitize = |text: &str| truncate(&self.redact(text), MAX_TEXT).to_owned();
+        Stopping {
+            reason: sanitize(&reason),
+            waiting_for: sanitize(&waiting_for),
+        }
+    }
+
     /// The name and the time of the slowest step that has ended.
     pub(crate) fn slowest_step(&self) -> Option<(String, Duration)> {
         let report = lock(&self.report);
@@ -98,5 +120,38 @@ impl ShutdownProgress {
         if let Some(step) = lock(&self.report).steps.get_mut(step) {
             change(step, elapsed);
         }
+    }
+}
+
+/// What the shutdown of `report` waits for, for a reader who does not know the phases.
+fn waiting_for(report: &ShutdownReport, drain_delay: Duration) -> String {
+    let steps = report.steps.iter();
+    let running = steps.filter(|step| step.started.is_some() && step.result.is_none());
+    let mut awaited: Vec<_> = running.map(describe).collect();
+    if awaited.len() > MAX_NAMED_STEPS {
+        let others = awaited.split_off(MAX_NAMED_STEPS).len();
+        awaited.push(format!("and {others} more"));
+    }
+
+    match report.phase {
+        _ if !awaited.is_empty() => awaited.join(", "),
+        _ if report.finished => "the program to exit".to_owned(),
+        None if !report.run_called => "the program's initialisation".to_owned(),
+        Some(Phase::DrainDelay) if !drain_delay.is_zero() => format!(
+            "load balancers to stop sending requests (a drain delay of {})",
+            HumanDuration(drain_delay)
+        ),
+        _ => "its next step".to_owned(),
+    }
+}
+
+fn describe(step: &StepReport) -> String {
+    let name = &step.name;
+    if step.is_server() {
+        format!("the server `{name}` to finish its requests")
+    } else if step.task.is_some() {
+        format!("the worker `{name}` to finish its work")
+    } else {
+        format!("the step `{name}`")
     }
 }

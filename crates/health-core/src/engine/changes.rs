@@ -5,11 +5,12 @@
 //! timeline's summary is updated with each change, so that it always shows the current status.
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use crate::model::change::{Change, Subject};
 use crate::model::moment::{Moment, Now};
 use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, NodeStatus, Probe, Status};
-use crate::model::timeline::Timeline;
+use crate::model::timeline::{EntryKind, Timeline};
 
 use super::Engine;
 use super::effect::Effect;
@@ -23,10 +24,14 @@ use super::node::Node;
 pub(super) struct Changes {
     probes: [(Probe, FlapFilter<NodeStatus>); 3],
     pub(super) timeline: Timeline,
+    /// When readiness began to fail; `None` while it passes.
+    pub(super) not_ready_since: Option<SystemTime>,
+    /// When liveness began to fail; `None` while it passes.
+    pub(super) not_live_since: Option<SystemTime>,
 }
 
-impl Default for Changes {
-    fn default() -> Self {
+impl Changes {
+    pub(super) fn new(start_time: SystemTime) -> Self {
         Self {
             probes: [
                 (Probe::Health, FlapFilter::new(NodeStatus::Starting)),
@@ -34,6 +39,8 @@ impl Default for Changes {
                 (Probe::Live, FlapFilter::new(NodeStatus::Healthy)),
             ],
             timeline: Timeline::default(),
+            not_ready_since: Some(start_time),
+            not_live_since: None,
         }
     }
 }
@@ -63,6 +70,14 @@ impl Engine {
     }
 
     pub(super) fn tell_probes(&mut self, now: Now) {
+        for (probe, since) in [
+            (Probe::Ready, &mut self.changes.not_ready_since),
+            (Probe::Live, &mut self.changes.not_live_since),
+        ] {
+            let fails = !self.verdicts.probe(probe).passing;
+            *since = fails.then(|| since.unwrap_or(now.wall));
+        }
+
         for (probe, filter) in &mut self.changes.probes {
             let verdict = self.verdicts.probe(*probe);
             let to = match (*probe, verdict.status) {
@@ -91,6 +106,7 @@ impl Engine {
                 reason: (to != NodeStatus::Healthy).then(|| verdict.message.to_string()),
                 count,
                 error: None,
+                kind: EntryKind::of_probe(from, to),
             };
             let observation = filter.observe(to, now.mono);
             let timeline = &mut self.changes.timeline;
@@ -107,6 +123,7 @@ impl Engine {
             reason,
             count: 1,
             error: None,
+            kind: EntryKind::Leader,
         });
     }
 
@@ -194,7 +211,14 @@ fn check_change(check: &Entry, from: CheckStatus, count: u32, now: Now) -> Chang
         reason: state.problem().map(Into::into),
         count,
         error: error.map(str::to_owned),
+        kind: EntryKind::of_check(from, state.status, can_fail_probe(check)),
     }
+}
+
+/// Whether a failure of `check` fails readiness or liveness, unless a budget excuses it.
+fn can_fail_probe(check: &Entry) -> bool {
+    let is_critical = |probe| check.state.spec().impact_for(probe) == Some(Impact::Critical);
+    is_critical(Probe::Ready) || is_critical(Probe::Live) || check.is_awaited()
 }
 
 /// Whether all checks that count for the node's status are healthy or pending.

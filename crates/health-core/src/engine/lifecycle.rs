@@ -1,7 +1,7 @@
 //! The lifecycle of the node: `Starting`, `Running`, `Stopping`, `Stopped`. It never goes back.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::error::Error;
 use crate::model::event::EventKind;
@@ -47,6 +47,11 @@ impl Engine {
             *current = reason;
             self.recompute(now);
         }
+    }
+
+    /// Sets when the maintenance of an operator expires. This does not end it.
+    pub(crate) fn set_maintenance_expiry(&mut self, expiry: Option<SystemTime>) {
+        self.node.maintenance_expiry = expiry;
     }
 
     /// Sets how long the application's runtime has not responded.

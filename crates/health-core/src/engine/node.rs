@@ -1,7 +1,7 @@
 //! The state of the node itself: its lifecycle, maintenance and stalls.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::model::moment::Moment;
 use crate::model::readiness::ReadinessOverride;
@@ -34,6 +34,8 @@ pub(super) struct Node {
     pub(super) shutdown_deadline: Moment,
     /// The reasons for maintenance, indexed by [`MaintenanceSource`].
     pub(super) maintenance: [Option<Arc<str>>; 3],
+    /// When the maintenance of an operator expires, for display.
+    pub(super) maintenance_expiry: Option<SystemTime>,
     /// How long the application's runtime has not responded.
     pub(super) stall: Duration,
 }
@@ -46,6 +48,7 @@ impl Default for Node {
             was_running: false,
             shutdown_deadline: Moment::NEVER,
             maintenance: Default::default(),
+            maintenance_expiry: None,
             stall: Duration::ZERO,
         }
     }
@@ -54,6 +57,16 @@ impl Default for Node {
 impl Node {
     pub(super) fn is_in_maintenance(&self) -> bool {
         self.maintenance.iter().any(Option::is_some)
+    }
+
+    /// When the maintenance ends by itself. That of a call or a file has no known end.
+    pub(super) fn maintenance_end(&self) -> Option<SystemTime> {
+        match self.maintenance {
+            [Some(_), None, None] if self.lifecycle < Lifecycle::Stopping => {
+                self.maintenance_expiry
+            }
+            _ => None,
+        }
     }
 
     /// The maintenance or stall that fails a probe whatever the checks report. `None` stands for a

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use crate::model::aggregation::mean_score;
-use crate::model::history::History;
+use crate::model::history::{History, HistoryEntry};
 use crate::model::moment::Now;
 use crate::model::overview::{Overview, ProbeFailure};
 use crate::model::readiness::ReadinessOverride;
@@ -134,27 +134,36 @@ impl Engine {
         Overview {
             report: self.node_report(now),
             since: self.status_since,
-            readiness: self.failure(Probe::Ready),
-            liveness: self.failure(Probe::Live),
+            readiness: self.failure(Probe::Ready, self.changes.not_ready_since),
+            liveness: self.failure(Probe::Live, self.changes.not_live_since),
+            maintenance_end: self.maintenance_end(),
             timeline: self.timeline(),
         }
     }
 
-    fn failure(&self, probe: Probe) -> Option<ProbeFailure> {
-        let verdict = self.verdicts.probe(probe);
-        if verdict.passing {
-            return None;
-        }
-
+    fn failure(&self, probe: Probe, since: Option<SystemTime>) -> Option<ProbeFailure> {
+        let since = since?;
         let checks = causes(&self.checks, &self.node, probe).into_iter();
         Some(ProbeFailure {
-            message: Arc::clone(&verdict.message),
+            since,
+            message: Arc::clone(&self.verdicts.probe(probe).message),
             checks: checks.map(|check| Arc::clone(&check.state)).collect(),
         })
     }
 
+    pub(crate) fn maintenance_end(&self) -> Option<SystemTime> {
+        self.node.maintenance_end()
+    }
+
     pub(crate) fn history(&self, name: &str) -> Option<History> {
         Some(self.entry(name)?.history.clone())
+    }
+
+    /// The last `count` results of a check, oldest first.
+    pub(crate) fn last_runs(&self, name: &str, count: usize) -> Option<Vec<HistoryEntry>> {
+        let entries = &self.entry(name)?.history.entries;
+        let first = entries.len().saturating_sub(count);
+        Some(entries.range(first..).cloned().collect())
     }
 }
 

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::audit::AuditLog;
@@ -102,6 +103,8 @@ pub trait Extension: Any + Send + Sync {
 pub struct ExtensionState {
     /// The phase of the shutdown in progress.
     pub shutdown_phase: Option<Phase>,
+    /// The explanation of the shutdown in progress.
+    pub stopping: Option<Stopping>,
     /// Whether a failure began the shutdown: a panic, a worker, a critical check or failed
     /// liveness.
     pub has_failed: bool,
@@ -111,6 +114,16 @@ pub struct ExtensionState {
     pub requests: Option<RequestStats>,
     /// Whether the node is a member of a cluster.
     pub in_cluster: bool,
+}
+
+/// Explains a shutdown to people. The texts are redacted, and quote no error and no panic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Stopping {
+    /// Why the node stops, such as `received SIGTERM`.
+    pub reason: String,
+    /// What the shutdown waits for now, as the end of a sentence that begins with "waiting for".
+    pub waiting_for: String,
 }
 
 type ByName = BTreeMap<String, Arc<dyn Extension>>;

@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use crate::model::status::{Cause, CheckStatus, NodeStatus, Probe};
+use crate::model::timeline::EntryKind;
 
 /// One change of a check, a probe or the leader, or the summary of several if it flaps.
 #[derive(Debug)]
@@ -19,6 +20,8 @@ pub struct Change {
     pub count: u32,
     /// The private error of a check's result, for the log.
     pub(crate) error: Option<String>,
+    /// Decides which other entries can push it out of the timeline.
+    pub(crate) kind: EntryKind,
 }
 
 /// What has changed, with the state that was told last and the present one. In a summary they may

@@ -18,6 +18,8 @@ pub struct Overview {
     pub readiness: Option<ProbeFailure>,
     /// Why liveness fails, if it does.
     pub liveness: Option<ProbeFailure>,
+    /// When the maintenance ends by itself, if it does.
+    pub maintenance_end: Option<SystemTime>,
     /// The latest changes.
     pub timeline: Timeline,
 }
@@ -25,6 +27,8 @@ pub struct Overview {
 /// The reason why a probe fails.
 #[derive(Debug)]
 pub struct ProbeFailure {
+    /// When the probe began to fail, for this or an earlier reason.
+    pub since: SystemTime,
     /// The message of the probe.
     pub message: Arc<str>,
     /// The checks that fail the probe, in the order of the message. There are none if the state of

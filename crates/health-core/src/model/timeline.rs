@@ -1,24 +1,57 @@
 //! The latest changes of a node, for the page.
 
 use std::collections::VecDeque;
-use std::iter;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use crate::model::change::{Change, Subject};
-use crate::model::status::CheckStatus::{Healthy, Unknown};
+use crate::model::status::{CheckStatus, NodeStatus};
 
 /// How many entries the timeline keeps.
 const MAX_ENTRIES: usize = 200;
 
-/// The kinds of entries. Each can claim an equal share of the timeline.
-#[derive(Clone, Copy, PartialEq)]
-enum Kind {
-    /// A change of a probe or the leader, or the change of a check that changed a probe.
-    Node,
+/// The kinds of entries, from the least to the most important. Each can claim an equal share of the
+/// timeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum EntryKind {
     /// A healthy check became unknown, or the reverse. A stall does that to all checks at once.
     Freshness,
-    /// Any other change of a check.
-    Check,
+    /// Any other change that leaves readiness and liveness as they are.
+    Minor,
+    Leader,
+    /// A check that can fail readiness or liveness began or ceased to fail.
+    Cause,
+    /// A probe began or ceased to fail.
+    Outage,
+}
+
+impl EntryKind {
+    const ALL: [Self; 5] = [
+        Self::Outage,
+        Self::Cause,
+        Self::Leader,
+        Self::Minor,
+        Self::Freshness,
+    ];
+
+    /// `is_critical`: a failure of the check fails readiness or liveness.
+    pub(crate) fn of_check(from: CheckStatus, to: CheckStatus, is_critical: bool) -> Self {
+        use CheckStatus::{Degraded, Healthy, Unknown};
+        match (from, to) {
+            (Healthy | Degraded, Healthy | Degraded) => Self::Minor,
+            _ if is_critical => Self::Cause,
+            (Healthy, Unknown) | (Unknown, Healthy) => Self::Freshness,
+            _ => Self::Minor,
+        }
+    }
+
+    pub(crate) fn of_probe(from: NodeStatus, to: NodeStatus) -> Self {
+        use NodeStatus::{Degraded, Healthy};
+        match (from, to) {
+            (Healthy | Degraded, Healthy | Degraded) => Self::Minor,
+            _ => Self::Outage,
+        }
+    }
 }
 
 /// The latest changes of a node.
@@ -31,11 +64,21 @@ pub struct Timeline {
     pub changes: VecDeque<Arc<Change>>,
     /// How many entries were dropped to make room.
     pub dropped: u64,
+    /// The time of the latest of them. Older entries of other kinds may remain.
+    pub last_dropped_at: Option<SystemTime>,
     last_seq: u64,
 }
 
 impl Timeline {
     pub(crate) fn add(&mut self, mut change: Change) {
+        // A recovery lasts as long as its failure, even if it takes several steps.
+        let mut entries = self.changes.iter();
+        if let Some(earlier) = entries.find(|entry| entry.subject.is_same(&change.subject))
+            && !ends_healthy(&earlier.subject)
+        {
+            change.kind = change.kind.max(earlier.kind);
+        }
+
         self.last_seq += 1;
         change.seq = self.last_seq;
         self.changes.push_front(Arc::new(change));
@@ -51,40 +94,30 @@ impl Timeline {
         if let Some(earlier) = latest.and_then(|index| self.changes.remove(index)) {
             change.subject.start_from(&earlier.subject);
             change.count = change.count.saturating_add(earlier.count);
+            change.kind = change.kind.max(earlier.kind);
         }
         self.add(change);
     }
 
     /// Drops the oldest entry of the most frequent kind.
     fn drop_one(&mut self) {
-        let newer = iter::once(None).chain(self.changes.iter().map(|entry| Some(&**entry)));
-        let entries = self.changes.iter().zip(newer);
-        let kinds: Vec<_> = entries.map(|(entry, next)| Kind::of(entry, next)).collect();
-
-        let most_frequent = [Kind::Node, Kind::Check, Kind::Freshness]
+        let kinds = || self.changes.iter().map(|entry| entry.kind);
+        let most_frequent = EntryKind::ALL
             .into_iter()
-            .max_by_key(|kind| kinds.iter().filter(|other| *other == kind).count());
-        if let Some(oldest) = kinds.iter().rposition(|kind| Some(*kind) == most_frequent) {
-            self.changes.remove(oldest);
+            .max_by_key(|kind| kinds().filter(|other| other == kind).count());
+        let oldest = kinds().rposition(|kind| Some(kind) == most_frequent);
+
+        if let Some(entry) = oldest.and_then(|index| self.changes.remove(index)) {
             self.dropped += 1;
+            self.last_dropped_at = self.last_dropped_at.max(Some(entry.at));
         }
     }
 }
 
-impl Kind {
-    /// `next` is the entry that was added after `entry`. The engine judges the probes in the same
-    /// step as the check, so their changes follow their cause directly.
-    fn of(entry: &Change, next: Option<&Change>) -> Self {
-        let has_changed_probe = next.is_some_and(|next| {
-            matches!(next.subject, Subject::Probe { .. }) && next.at == entry.at
-        });
-        match entry.subject {
-            Subject::Probe { .. } | Subject::Leader { .. } => Self::Node,
-            Subject::Check { .. } if has_changed_probe => Self::Node,
-            Subject::Check { from, to, .. } => match (from, to) {
-                (Healthy, Unknown) | (Unknown, Healthy) => Self::Freshness,
-                _ => Self::Check,
-            },
-        }
+fn ends_healthy(subject: &Subject) -> bool {
+    match subject {
+        Subject::Check { to, .. } => *to == CheckStatus::Healthy,
+        Subject::Probe { to, .. } => *to == NodeStatus::Healthy,
+        Subject::Leader { .. } => false,
     }
 }

@@ -4,7 +4,7 @@ const RESULTS = { h: "healthy", d: "degraded", u: "unhealthy" };
 // A group of more healthy checks than this is folded, unless a filter is set.
 const MAX_UNFOLDED = 60;
 
-const checks = new Map(); // name -> { check, row, searchText }
+const checks = new Map(); // name -> { check, row, searchText, group }
 const filters = { text: "", kinds: new Set() };
 const filterButtons = new Map();
 const groups = new Map();
@@ -16,6 +16,14 @@ function impactOf(check) {
   return check.impact === "critical" ? "critical, also for liveness" : "critical for liveness only";
 }
 
+// The labels beside the name of a check.
+function labelsOf(check) {
+  const labels = check.impact === "non_critical" ? [] : [check.impact];
+  if (check.counts_for_liveness) labels.push("liveness");
+  if (check.cause !== "reported" && check.enabled !== false) labels.push(check.cause);
+  return labels;
+}
+
 // `isComplete` says whether `changed` has all checks of the node.
 function renderChecks(changed, isComplete) {
   if (isComplete) {
@@ -23,14 +31,16 @@ function renderChecks(changed, isComplete) {
     for (const name of checks.keys()) if (!names.has(name)) removeCheck(name);
   }
   changed.forEach(updateCheck);
-  renderGroups();
+  renderGroups(isInUse);
 }
+
+const isInUse = (row) => row.open || row.contains(document.activeElement);
 
 function updateCheck(check) {
   let entry = checks.get(check.name);
   if (!entry) checks.set(check.name, entry = { row: newRow(check.name) });
   entry.check = check;
-  const texts = [check.name, statusOf(check), labelOf(kindOf(check)), formatMessage(check.message), impactOf(check), check.description, ...check.tags];
+  const texts = [check.name, statusOf(check), labelOf(kindOf(check)), formatMessage(check.message), check.description, ...labelsOf(check), ...check.tags];
   entry.searchText = texts.join("\n").toLowerCase();
   renderRow(entry.row, check);
 }
@@ -64,11 +74,7 @@ function renderRow(row, check) {
   setText(row.state, `${ICONS[kind]} ${statusOf(check)}`);
   // The description is shown only for a healthy check, because it does not explain a failure.
   setText(row.message, formatMessage(check.message) || (kind === "healthy" ? check.description : ""));
-  const tags = [];
-  if (check.impact === "critical") tags.push("critical");
-  if (check.impact === "informational") tags.push("informational");
-  if (check.counts_for_liveness) tags.push("liveness");
-  if (check.cause !== "reported" && check.enabled !== false) tags.push(check.cause);
+  const tags = labelsOf(check);
   if (row.tags.textContent !== tags.join("")) row.tags.replaceChildren(...tags.map((tag) => el("span", { class: "tag" }, tag)));
   renderLatencies(row.latencies, check);
   renderResults(row.results, check);
@@ -130,47 +136,83 @@ function renderCheckAges() {
   for (const { check, row } of checks.values()) {
     if (row.hidden) continue;
     setText(row.age, check.enabled === false ? "–" : ago(check.at));
-    if (live) setText(row.statusAge, ["healthy", "off"].includes(kindOf(check)) ? "" : `for ${timeSince(check.since)}`);
+    if (live && !isLate) setText(row.statusAge, ["healthy", "off"].includes(kindOf(check)) ? "" : `for ${timeSince(check.since)}`);
   }
 }
 
-function renderGroups() {
+// A row for which `stays` is true leaves its group only for a worse problem, and no filter hides it.
+function renderGroups(stays) {
+  const rank = (kind) => (PROBLEMS.includes(kind) ? PROBLEMS.indexOf(kind) : PROBLEMS.length);
+  const entries = [...checks.values()];
+  for (const entry of entries) {
+    const kind = kindOf(entry.check);
+    if (!stays(entry.row) || rank(kind) < rank(entry.group)) entry.group = kind;
+  }
+
   for (const kind of STATUS_KINDS) {
-    const members = [...checks.values()].filter(({ check }) => kindOf(check) === kind.id);
+    const count = entries.filter(({ check }) => kindOf(check) === kind.id).length;
     const button = filterButtons.get(kind.id);
-    setText(button, `${kind.icon} ${kind.label} ${members.length}`);
-    button.hidden = members.length === 0 && !filters.kinds.has(kind.id) && button !== document.activeElement;
+    setText(button, `${kind.icon} ${kind.label} ${count}`);
+    button.hidden = count === 0 && !filters.kinds.has(kind.id) && button !== document.activeElement;
 
     // Rows are sorted by name within their group. A group is sorted again only if a row has joined it.
     const { list } = groups.get(kind.id);
+    const members = entries.filter(({ group }) => group === kind.id);
     if (members.some(({ row }) => row.parentNode !== list)) {
       members.sort((a, b) => (a.check.name < b.check.name ? -1 : 1));
       arrange(list, members.map(({ row }) => row));
     }
   }
-  applyFilters();
+  applyFilters(stays);
 }
 
-// A search for "healthy" must not find the unhealthy checks.
-const hasWord = (text, word) => (word === "healthy" ? text.replaceAll("unhealthy", "") : text).includes(word);
+// These terms select checks by their meaning. As text, "healthy" would find the unhealthy ones.
+const TERMS = new Map([
+  ["healthy", (check) => kindOf(check) === "healthy"],
+  ["not healthy", (check) => !["healthy", "off"].includes(kindOf(check))],
+  ["failing", isFailing],
+  ["not failing", (check) => !isFailing(check)],
+  ["critical", (check) => check.impact === "critical"],
+  ["not critical", (check) => check.impact !== "critical"],
+]);
 
-function applyFilters() {
-  const words = filters.text.toLowerCase().split(/\s+/).filter(Boolean);
-  const isFiltered = words.length > 0 || filters.kinds.size > 0;
-  const matchCounts = Object.fromEntries(STATUS_KINDS.map((kind) => [kind.id, 0]));
+// Below its threshold, a check says "failing 1 of 3".
+function isFailing(check) {
+  return kindOf(check) === "unhealthy" || (check.enabled && check.failures > 0);
+}
+
+function searchTerms() {
+  const terms = filters.text.toLowerCase().match(/no[nt][ _-]*(healthy|failing|critical)(?!\S)|\S+/g) ?? [];
+  return terms.map((term) => TERMS.get(term.replace(/^no[nt][ _-]*/, "not ")) ?? ((_, text) => text.includes(term)));
+}
+
+function applyFilters(stays) {
+  const terms = searchTerms();
+  const isFiltered = terms.length > 0 || filters.kinds.size > 0;
+  const counts = Object.fromEntries(STATUS_KINDS.map(({ id }) => [id, { matches: 0, changed: 0, staying: 0 }]));
   let total = 0;
-  for (const { check, row, searchText } of checks.values()) {
+  for (const { check, row, searchText, group } of checks.values()) {
     const kind = kindOf(check);
-    const matches = (filters.kinds.size === 0 || filters.kinds.has(kind)) && words.every((word) => hasWord(searchText, word));
-    if (row.hidden === matches) row.hidden = !matches;
-    if (matches) { matchCounts[kind] += 1; total += 1; }
+    const matches = (filters.kinds.size === 0 || filters.kinds.has(kind)) && terms.every((term) => term(check, searchText));
+    const isShown = matches || (!row.hidden && stays(row));
+    if (row.hidden === isShown) row.hidden = !isShown;
+    if (isShown) counts[group][matches && kind === group ? "matches" : "changed"] += 1;
+    if (isShown && stays(row)) counts[group].staying += 1;
+    if (matches) total += 1;
   }
+
+  // Healthy checks must not come between a phone's failing checks and a section with a problem.
+  const maxUnfolded = areChecksFirst() && node.sections.some(isProblemSection) ? 0 : MAX_UNFOLDED;
   for (const kind of STATUS_KINDS) {
     const group = groups.get(kind.id);
-    group.box.hidden = matchCounts[kind.id] === 0;
-    setText(group.title, `${kind.title} (${matchCounts[kind.id]})`);
-    const opensByDefault = isFiltered || kind.id !== "healthy" || matchCounts[kind.id] <= MAX_UNFOLDED;
-    if (!group.toggled && opensByDefault !== group.opensByDefault) group.box.open = opensByDefault;
+    const { matches, changed, staying } = counts[kind.id];
+    group.box.hidden = matches + changed === 0;
+    setText(group.title, `${kind.title} (${matches})${changed ? `, ${changed} changed` : ""}`);
+    const opensByDefault = isFiltered || kind.id !== "healthy" || matches <= maxUnfolded;
+    if (opensByDefault === group.opensByDefault) continue;
+    // A group that the user is reading is not folded.
+    if (!opensByDefault && group.box.open && (staying || group.box.getBoundingClientRect().top < 0)) continue;
+    if (!group.toggled) group.box.open = opensByDefault;
     group.opensByDefault = opensByDefault;
   }
   $("filters").hidden = checks.size === 0;
@@ -186,14 +228,7 @@ function changeFilters() {
     group.opensByDefault = null;
     setAttribute(filterButtons.get(id), "aria-pressed", String(filters.kinds.has(id)));
   }
-  applyFilters();
-}
-
-const groupOf = (element) => [...groups.values()].find(({ list }) => list.contains(element));
-
-// Unfolds a group as if the user had done it.
-function unfold(group) {
-  if (!group.box.open) group.box.open = group.toggled = true;
+  renderGroups(() => false);
 }
 
 // Opens the row of a check and moves to it, even if a filter or a folded group hides it.
@@ -204,7 +239,8 @@ function showCheck(name) {
     filters.kinds.clear();
     changeFilters();
   }
-  unfold(groupOf(row));
+  const group = groups.get(checks.get(name).group);
+  if (!group.box.open) group.box.open = group.toggled = true;
   row.open = true;
   row.firstChild.focus({ preventScroll: true });
   row.scrollIntoView({ block: "center" });

@@ -10,6 +10,8 @@ const EVENTS = "events";
 const REFRESH_INTERVAL = 2_000;
 // The time between two requests while events keep arriving, and before a failed one is repeated.
 const SHORT_INTERVAL = 250;
+// After this time without a response, the page no longer shows its data as current.
+const LATE = 3_000;
 const REQUEST_TIMEOUT = 12_000;
 // A browser opens only six connections to a host, and each stream takes one. A request that waits
 // this long may be waiting for a connection, so the page then does without its stream for a while.
@@ -20,8 +22,9 @@ const MAX_TOKEN = 256;
 
 let node = null; // the latest state
 let live = false;
+let isLate = false;
 let lastStateAt = 0; // by the monotonic clock of the browser
-let token = sessionStorage.getItem("health-token") ?? "";
+let token = withStorage((storage) => storage.getItem("health-token")) ?? "";
 let needsToken = false;
 
 let refreshing = null; // the AbortController of the request in flight
@@ -33,6 +36,17 @@ let eventStream = null; // the AbortController of the open stream
 let streamPausedUntil = 0;
 
 class Unauthorized extends Error {}
+// A response has arrived, but not the state.
+class BadResponse extends Error {}
+
+// If the browser blocks site data, each access throws. The token then lasts until a reload.
+function withStorage(access) {
+  try {
+    return access(sessionStorage);
+  } catch {
+    return null;
+  }
+}
 
 async function request(path, signal) {
   // Such a request would fail in the same way as one to a node that is down.
@@ -42,17 +56,30 @@ async function request(path, signal) {
   const headers = token ? { authorization: `Bearer ${token}` } : {};
   const response = await fetch(path, { headers, cache: "no-store", signal });
   if (response.status === 401) throw new Unauthorized(token ? "The node rejects this token." : "");
-  if (!response.ok) throw new Error(`the node responds with ${response.status}`);
+  if (!response.ok) throw new BadResponse(explainStatus(response.status));
   return response;
+}
+
+function explainStatus(status) {
+  if (status === 403) return "access to the data is forbidden (403)";
+  if (status === 404) return `${STATE} is not served at this address (404)`;
+  return `the server responds with ${status}${status > 501 ? "; the node may be down" : ""}`;
+}
+
+async function requestState(query, signal) {
+  const response = await request(STATE + query, signal);
+  return response.json().catch((error) => {
+    throw error instanceof SyntaxError ? new BadResponse("the response is not JSON") : error;
+  });
 }
 
 // Requests only the checks that have changed, unless the page may lack others.
 async function fetchState(signal) {
   if (live) {
-    const state = await (await request(`${STATE}?after=${node.now}`, signal)).json();
+    const state = await requestState(`?after=${node.now}`, signal);
     if (state.registry === node.registry) return { state, isComplete: false };
   }
-  return { state: await (await request(STATE, signal)).json(), isComplete: true };
+  return { state: await requestState("", signal), isComplete: true };
 }
 
 // Sends one request at a time, however many events arrive.
@@ -65,7 +92,7 @@ async function refresh() {
 
   clearTimeout(nextRefresh);
   const attempt = refreshing = new AbortController();
-  const timers = [setTimeout(releaseConnection, SLOW_REQUEST), setTimeout(timeOut, REQUEST_TIMEOUT)];
+  const timers = [setTimeout(releaseConnection, SLOW_REQUEST), setTimeout(markLate, LATE), setTimeout(timeOut, REQUEST_TIMEOUT)];
   const result = await fetchState(attempt.signal).catch((error) => ({ error }));
   timers.forEach(clearTimeout);
   // A newer request has replaced this one.
@@ -78,11 +105,17 @@ async function refresh() {
 
   if (!result.error) acceptState(result);
   else if (result.error instanceof Unauthorized) askForToken(result.error.message);
-  else if (failures > 1) loseConnection();
+  else if (failures > 1) loseConnection(result.error instanceof BadResponse ? result.error.message : "");
+}
+
+function markLate() {
+  if (!live) return;
+  isLate = true;
+  renderLate();
 }
 
 function timeOut() {
-  loseConnection();
+  loseConnection("");
   refreshNow();
 }
 
@@ -94,19 +127,23 @@ function refreshNow() {
 }
 
 function acceptState({ state, isComplete }) {
-  if (!node && token) sessionStorage.setItem("health-token", token);
+  const isFirst = !node;
+  if (isFirst && token) withStorage((storage) => storage.setItem("health-token", token));
   node = state;
   live = true;
+  isLate = false;
   clockOffset = state.now - Date.now();
   lastStateAt = performance.now();
   render(isComplete);
+  if (isFirst) followFragment();
   if (!eventStream && !document.hidden && lastStateAt >= streamPausedUntil) followEvents();
 }
 
-function loseConnection() {
+// `cause` is empty if no response has arrived.
+function loseConnection(cause) {
   live = false;
   eventStream?.abort();
-  renderLost();
+  renderLost(cause);
 }
 
 async function followEvents() {
@@ -141,7 +178,7 @@ function followVisibility() {
 function askForToken(reason) {
   needsToken = true;
   token = "";
-  sessionStorage.removeItem("health-token");
+  withStorage((storage) => storage.removeItem("health-token"));
   eventStream?.abort();
   node = null;
   live = false;
@@ -150,6 +187,7 @@ function askForToken(reason) {
 
 function tryToken(text) {
   token = text.trim();
+  if (!token) return renderLogin("The token is blank.");
   needsToken = false;
   failures = 0;
   renderWithoutData("connecting", "Checking the token.");

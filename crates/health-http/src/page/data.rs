@@ -3,12 +3,15 @@
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use health_core::extension::Row;
+use health_core::integration::json::Timestamp;
 use health_core::integration::{
-    Change, HumanDuration, Overview, ProbeFailure, Subject, extension_sections, millis, overview,
+    Change, HumanDuration, Overview, ProbeFailure, Stopping, Subject, extension_sections,
+    extension_state, last_runs, millis, overview,
 };
-use health_core::model::{Cause, History, ReadinessOverride};
+use health_core::model::{Cause, HistoryEntry, ReadinessOverride};
 use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Report, Status};
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -38,6 +41,11 @@ struct StateJson<'a> {
     not_live: Option<BannerJson<'a>>,
     not_ready: Option<BannerJson<'a>>,
     kept_ready: Option<BannerJson<'a>>,
+    stopping: Option<&'a Stopping>,
+    /// Whether a failure has begun the shutdown.
+    has_failed: bool,
+    /// In RFC 3339, which limits the year to one that a browser can show.
+    maintenance_end: Option<Timestamp>,
     since: u64,
     start_time: u64,
     score: f64,
@@ -47,12 +55,14 @@ struct StateJson<'a> {
     checks: Vec<PageCheckJson<'a>>,
     transitions: Vec<Transition<'a>>,
     dropped_transitions: u64,
+    last_dropped_at: Option<u64>,
     sections: Vec<SectionJson<'a>>,
 }
 
 /// A banner shows its causes, or its message if it has none.
 #[derive(Serialize)]
 struct BannerJson<'a> {
+    since: u64,
     message: &'a str,
     causes: Vec<CauseJson<'a>>,
     more_causes: usize,
@@ -112,14 +122,27 @@ pub(super) fn render(
         since,
         readiness,
         liveness,
+        maintenance_end,
         timeline,
     } = overview(health);
     let now = unix_millis(clock::wall());
     let sections = extension_sections(health);
+    let shared = extension_state(health);
 
     let mut not_live = liveness.as_ref().map(BannerJson::of_probe);
-    if live_fails_while_stopping && report.status == NodeStatus::Stopping {
-        not_live.get_or_insert_with(|| BannerJson::new(&report.message, &[]));
+    let mut not_ready = readiness.as_ref().map(BannerJson::of_probe);
+    let is_stopping = report.status == NodeStatus::Stopping;
+    // A shutdown may have begun after the overview.
+    let stopping = shared.stopping.as_ref().filter(|_| is_stopping);
+    if is_stopping {
+        let failure = readiness.as_ref();
+        not_ready = failure.map(|failure| BannerJson::of_shutdown(failure, &report, since));
+        if live_fails_while_stopping {
+            not_live = Some(BannerJson {
+                since: unix_millis(since),
+                ..not_live.unwrap_or_else(|| BannerJson::new(since, &report.message, &[]))
+            });
+        }
     }
 
     // If the clock was set back, nothing would seem new.
@@ -128,7 +151,7 @@ pub(super) fn render(
         .checks
         .iter()
         .filter(|check| after.is_none_or(|after| changed(check, after)))
-        .map(|check| PageCheckJson::new(check, health.history(check.name())))
+        .map(|check| PageCheckJson::new(check, &last_runs(health, check.name(), RUNS)))
         .collect();
     json(&StateJson {
         now,
@@ -138,8 +161,11 @@ pub(super) fn render(
         message: &report.message,
         readiness_override: report.readiness_override.as_ref(),
         not_live,
-        not_ready: readiness.as_ref().map(BannerJson::of_probe),
+        not_ready,
         kept_ready: BannerJson::of_budget(&report),
+        stopping,
+        has_failed: is_stopping && shared.has_failed,
+        maintenance_end: maintenance_end.map(Timestamp),
         since: unix_millis(since),
         start_time: unix_millis(report.start_time),
         score: report.score,
@@ -148,9 +174,10 @@ pub(super) fn render(
         transitions: timeline
             .changes
             .iter()
-            .map(|change| transition(change))
+            .map(|change| transition(change, stopping))
             .collect(),
         dropped_transitions: timeline.dropped,
+        last_dropped_at: timeline.last_dropped_at.map(unix_millis),
         sections: sections
             .values()
             .flatten()
@@ -164,12 +191,13 @@ pub(super) fn render(
 }
 
 impl<'a> BannerJson<'a> {
-    fn new(message: &'a str, checks: &[&'a Arc<CheckState>]) -> Self {
+    fn new(since: SystemTime, message: &'a str, checks: &[&'a Arc<CheckState>]) -> Self {
         let causes = checks.iter().take(MAX_CAUSES).map(|&check| CauseJson {
             name: check.name(),
             reason: check.reason(),
         });
         Self {
+            since: unix_millis(since),
             message,
             causes: causes.collect(),
             more_causes: checks.len().saturating_sub(MAX_CAUSES),
@@ -177,7 +205,21 @@ impl<'a> BannerJson<'a> {
     }
 
     fn of_probe(failure: &'a ProbeFailure) -> Self {
-        Self::new(&failure.message, &Vec::from_iter(&failure.checks))
+        let checks = Vec::from_iter(&failure.checks);
+        Self::new(failure.since, &failure.message, &checks)
+    }
+
+    /// Keeps naming the critical checks that were failing when the shutdown `began`. The shutdown
+    /// itself may have caused later failures.
+    fn of_shutdown(failure: &'a ProbeFailure, report: &'a Report, began: SystemTime) -> Self {
+        let failing = report.checks.iter().filter(|check| {
+            let is_critical = |probe| check.spec().impact_for(probe) == Some(Impact::Critical);
+            let is_failing = check.is_counted() && !is_passing(check);
+            is_failing
+                && check.since() <= began
+                && (is_critical(Probe::Ready) || is_critical(Probe::Live))
+        });
+        Self::new(failure.since, &failure.message, &Vec::from_iter(failing))
     }
 
     /// The reason of each check says why the node stays ready.
@@ -189,7 +231,12 @@ impl<'a> BannerJson<'a> {
             check.kept_ready().is_some() && check.is_counted() && !is_passing(check)
         });
         let kept: Vec<_> = kept.collect();
-        Some(Self::new(&report.message, &kept))
+        let since = kept.iter().map(|check| check.since()).min();
+        Some(Self::new(
+            since.unwrap_or(report.at),
+            &report.message,
+            &kept,
+        ))
     }
 }
 
@@ -207,7 +254,7 @@ struct Transition<'a> {
     message: String,
 }
 
-fn transition(change: &Change) -> Transition<'_> {
+fn transition<'a>(change: &'a Change, stopping: Option<&Stopping>) -> Transition<'a> {
     let (subject, from, to) = match &change.subject {
         Subject::Check { name, from, to, .. } => (name.as_str(), from.as_str(), to.as_str()),
         Subject::Probe { probe, from, to } => {
@@ -225,8 +272,16 @@ fn transition(change: &Change) -> Transition<'_> {
     };
     let is_name = matches!(change.subject, Subject::Leader { to: Some(_), .. });
 
+    let reason = match change.subject {
+        // The probe's message only repeats the status.
+        Subject::Probe {
+            to: NodeStatus::Stopping,
+            ..
+        } => stopping.map(|stopping| stopping.reason.clone()),
+        _ => change.reason.clone(),
+    };
     let flaps = (change.count > 1).then(|| format!("flapped {} times", change.count));
-    let parts: Vec<_> = flaps.into_iter().chain(change.reason.clone()).collect();
+    let parts: Vec<_> = flaps.into_iter().chain(reason).collect();
     Transition {
         seq: change.seq,
         at: unix_millis(change.at),
@@ -257,7 +312,7 @@ fn registry(report: &Report) -> String {
 }
 
 impl<'a> PageCheckJson<'a> {
-    fn new(check: &'a CheckState, history: Option<History>) -> Self {
+    fn new(check: &'a CheckState, runs: &[HistoryEntry]) -> Self {
         let message = check.problem().unwrap_or(Cow::Borrowed(check.message()));
         Self {
             name: check.name(),
@@ -276,7 +331,7 @@ impl<'a> PageCheckJson<'a> {
             score: check.score(),
             failures: check.consecutive_failures(),
             details: check.details(),
-            runs: history.map_or_else(Runs::default, |history| Runs::of(&history)),
+            runs: Runs::of(runs),
         }
     }
 }
@@ -295,10 +350,9 @@ fn schedule(check: &CheckState) -> String {
 }
 
 impl Runs {
-    fn of(history: &History) -> Self {
-        let skipped = history.entries.len().saturating_sub(RUNS);
+    fn of(entries: &[HistoryEntry]) -> Self {
         let mut runs = Self::default();
-        for entry in history.entries.iter().skip(skipped) {
+        for entry in entries {
             runs.status.push(match entry.status {
                 Status::Healthy => 'h',
                 Status::Degraded => 'd',

@@ -1,9 +1,11 @@
 // The tables of the extensions: lag, cluster, and those of the service.
 
+const isProblemRow = (row) => PROBLEMS.includes(KIND_OF_STATUS[row.status]);
+const isProblemSection = (section) => section.rows.some(isProblemRow);
+const problemsFirst = (items, isProblem) => [...items].sort((a, b) => isProblem(b) - isProblem(a));
+
 function renderSections(all) {
-  // A shutdown in progress comes first.
-  const stopping = (section) => section.rows.some((row) => row.status === "stopping");
-  const sections = [...all.filter(stopping), ...all.filter((section) => !stopping(section))];
+  const sections = problemsFirst(all, isProblemSection);
   patchChildren($("sections"), sections.map(({ title, dropped, rows }) => {
     const notes = dropped ? [el("span", { class: "note" }, `${dropped} not shown`)] : [];
     return el("section", { "aria-label": title, "data-key": title },
@@ -23,9 +25,10 @@ function sectionTable(rows) {
   const headings = ["name", ...columns.fields];
   if (columns.hasStatus) headings.unshift("status");
   if (columns.hasMessage) headings.push("message");
+  const ordered = PHONE.matches ? problemsFirst(rows, isProblemRow) : rows;
   return el("table", {},
     el("thead", {}, el("tr", {}, ...headings.map((name) => keepShort(el("th", { scope: "col" }, name.replaceAll("_", " ")))))),
-    el("tbody", {}, ...rows.map((row) => sectionRow(row, columns))));
+    el("tbody", {}, ...ordered.map((row) => sectionRow(row, columns))));
 }
 
 // A text field named `state` is shown instead of the status, with the icon of the status.

@@ -13,3 +13,4 @@ const KIND_OF_STATUS = {
   stopped: "unhealthy", stopping: "degraded", maintenance: "degraded", starting: "pending", unknown: "unknown",
 };
 const kindOf = (check) => (check.enabled === false ? "off" : KIND_OF_STATUS[check.status] ?? "unknown");
+const PROBLEMS = ["unhealthy", "unknown", "degraded"];

@@ -2,15 +2,17 @@
 
 let renderedTimeline = "";
 
-function renderTimeline(transitions, dropped) {
+function renderTimeline(transitions, dropped, lastDroppedAt) {
   // The list is drawn again each hour as well, because older times are shown with their date.
-  const version = `${node?.registry} ${transitions[0]?.seq} ${Math.floor(nodeNow() / 3_600_000)}`;
+  const version = `${node?.registry} ${transitions[0]?.seq} ${node?.stopping?.reason} ${Math.floor(nodeNow() / 3_600_000)}`;
   if (renderedTimeline === version) return;
   renderedTimeline = version;
 
   const here = formatOffset(nodeNow());
   setText($("zone"), here === "UTC" ? "times in UTC" : `times in this browser's zone, ${here}`);
-  setText($("dropped"), dropped ? `${formatNumber(dropped)} older ${dropped === 1 ? "entry" : "entries"} dropped` : "");
+  // Outages outlast other entries, so those that were dropped need not be the oldest.
+  const count = `${formatNumber(dropped)} ${dropped === 1 ? "entry" : "entries"}`;
+  setText($("dropped"), dropped ? `${count} dropped, the latest from ${formatDateTime(lastDroppedAt)}` : "");
   patchChildren($("timeline"), transitions.map((it) => timelineEntry(it, here)));
   $("no-transitions").hidden = transitions.length > 0;
 }

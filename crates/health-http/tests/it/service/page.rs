@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
-use health_core::ReporterSpec;
+use health_core::integration::MaintenanceRequest;
+use health_core::{Health, Reporter, ReporterSpec};
 use health_http::HealthService;
+use serde_json::Value;
+use tokio::time::sleep;
 
 use super::{Standby, get, node};
 
@@ -63,7 +66,7 @@ async fn the_page_shows_the_score_of_the_summary() {
 
 /// The entries of the timeline about the node, oldest first.
 async fn node_timeline(service: &HealthService) -> Vec<String> {
-    tokio::time::sleep(Duration::from_millis(1)).await;
+    sleep(Duration::from_millis(1)).await;
     let state = get(service, "/health/ui/state").await.json();
     let entries = state["transitions"].as_array().unwrap().iter().rev();
     entries
@@ -121,7 +124,7 @@ async fn the_timeline_summarizes_flapping_and_tells_its_last_state() {
         let newest = &state["transitions"][0];
         assert_eq!(newest["to"], state["status"]);
         assert_eq!(newest["at"], state["since"]);
-        tokio::time::sleep(Duration::from_secs(10)).await;
+        sleep(Duration::from_secs(10)).await;
     }
 }
 
@@ -152,6 +155,154 @@ async fn an_outage_of_the_node_survives_a_burst_of_changes_of_checks() {
     // 302 changes of checks, 4 of the node's status, and 3 of its readiness.
     assert_eq!(entries.len(), 200);
     assert_eq!(state["dropped_transitions"], 109);
+}
+
+fn healthy(health: &Health, spec: ReporterSpec) -> Reporter {
+    let reporter = health.register_reporter(spec).unwrap();
+    reporter.set_healthy();
+    reporter
+}
+
+async fn state(service: &HealthService) -> Value {
+    get(service, "/health/ui/state").await.json()
+}
+
+/// The statuses that the timeline has for `subject`, oldest first.
+fn statuses(state: &Value, subject: &str) -> String {
+    let entries = state["transitions"].as_array().unwrap().iter().rev();
+    let entries = entries.filter(|entry| entry["subject"] == subject);
+    let statuses: Vec<_> = entries.map(|entry| entry["to"].as_str().unwrap()).collect();
+    statuses.join(" ")
+}
+
+#[tokio::test(start_paused = true)]
+async fn outages_and_their_causes_outlast_brief_failures_that_only_degrade_the_node() {
+    let (health, service) = node();
+    let db = healthy(&health, ReporterSpec::new("db").critical());
+    let queue = healthy(&health, ReporterSpec::new("queue").critical());
+    let key = healthy(&health, ReporterSpec::new("key").live());
+    let cache = healthy(&health, ReporterSpec::new("cache"));
+    let slow = healthy(&health, ReporterSpec::new("slow").critical());
+    health.start().unwrap();
+
+    // `db` recovers in two steps, and neither of them changes a probe.
+    cache.set_unhealthy("gone");
+    db.set_unhealthy("gone");
+    queue.set_unhealthy("gone");
+    db.set_degraded("slow");
+    db.set_healthy();
+    queue.set_healthy();
+    cache.set_healthy();
+    key.set_unhealthy("gone");
+    key.set_healthy();
+
+    for _ in 0..100 {
+        for (check, message) in [(&cache, "gone"), (&slow, "slow")] {
+            sleep(Duration::from_mins(1)).await;
+            check.set_degraded(message);
+            check.set_healthy();
+        }
+    }
+
+    let state = state(&service).await;
+    assert_eq!(statuses(&state, "readiness"), "healthy unhealthy healthy");
+    assert_eq!(statuses(&state, "liveness"), "unhealthy healthy");
+    assert_eq!(statuses(&state, "db"), "unhealthy degraded healthy");
+    assert_eq!(statuses(&state, "queue"), "unhealthy healthy");
+    assert_eq!(statuses(&state, "key"), "unhealthy healthy");
+    // A failure that caused no outage has made room.
+    assert!(!statuses(&state, "cache").contains("unhealthy"));
+    assert_eq!(state["transitions"][1]["subject"], "slow");
+}
+
+#[tokio::test]
+async fn a_banner_keeps_its_time_until_its_probe_passes() {
+    let (health, service) = node();
+    let db = healthy(&health, ReporterSpec::new("db").critical());
+    let since = async || {
+        // The times are in milliseconds.
+        sleep(Duration::from_millis(3)).await;
+        state(&service).await["not_ready"]["since"].as_u64()
+    };
+    assert_eq!(since().await, state(&service).await["start_time"].as_u64());
+    health.start().unwrap();
+    assert_eq!(since().await, None);
+
+    db.set_unhealthy("gone");
+    let first = since().await.unwrap();
+    health.begin_maintenance("repair");
+    assert_eq!(since().await, Some(first));
+
+    db.set_healthy();
+    health.end_maintenance();
+    db.set_unhealthy("gone");
+    assert!(since().await.unwrap() > first);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_maintenance_has_an_end_only_if_it_ends_then() {
+    let (health, service) = node();
+    health.start().unwrap();
+    let request = |for_ms| {
+        let request = MaintenanceRequest::new(Some("disk".into()), for_ms);
+        request.apply(&health).unwrap();
+    };
+    let end = async || state(&service).await["maintenance_end"].take();
+
+    request(Some(u64::MAX));
+    assert!(end().await.as_str().unwrap().starts_with("9999-"));
+    request(None);
+    assert_eq!(end().await, Value::Null);
+
+    request(Some(60_000));
+    health.begin_maintenance("reindexing");
+    assert_eq!(end().await, Value::Null);
+    health.end_maintenance();
+    assert!(end().await.is_string());
+
+    sleep(Duration::from_secs(61)).await;
+    assert_eq!(end().await, Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopping_node_names_only_the_critical_checks_that_failed_before() {
+    let (health, service) = node();
+    let db = healthy(&health, ReporterSpec::new("db").critical());
+    let pool = healthy(&health, ReporterSpec::new("pool").critical());
+    let cache = healthy(&health, ReporterSpec::new("cache"));
+    health.start().unwrap();
+    db.set_unhealthy("gone");
+    cache.set_unhealthy("gone");
+
+    health.begin_shutdown();
+    // The order is that of the wall clock, which is not paused.
+    std::thread::sleep(Duration::from_millis(1));
+    pool.set_unhealthy("closed");
+    assert_eq!(
+        state(&service).await["not_ready"]["causes"],
+        serde_json::json!([{"name": "db", "reason": "gone"}])
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_history_costs_the_page_no_more_than_a_short_one() {
+    let mut allocated = Vec::new();
+    for length in [30, 10_000] {
+        let (health, service) = node();
+        let queue = healthy(&health, ReporterSpec::new("queue").history(length));
+        for _ in 0..length {
+            queue.set_degraded("late");
+        }
+        queue.set_healthy();
+        let runs = state(&service).await["checks"][0]["runs"]["status"].take();
+        assert_eq!(runs, "d".repeat(29) + "h");
+
+        let request = hyper::Request::get("/health/ui/state").header("host", "node");
+        let request = request.body(()).unwrap();
+        let respond = || assert_eq!(service.respond(&request).status(), 200);
+        allocated.push(allocation_counter::measure(respond).bytes_total);
+    }
+    assert!(allocated[1] < 2 * allocated[0], "{allocated:?}");
 }
 
 #[tokio::test(start_paused = true)]

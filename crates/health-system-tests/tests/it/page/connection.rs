@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use axum::{Router, body::Body, extract::Request, middleware::map_response, response::Response};
+use axum::response::{IntoResponse, Response};
+use axum::{Router, body::Body, extract::Request, http::StatusCode, middleware::map_response};
 use futures_util::{StreamExt, stream};
 use health_http::{HealthService, axum::RouterExt};
 use health_testkit::server::free_port;
+use serde_json::json;
 
 use super::browser::{Browser, browse};
 use super::served::Served;
@@ -18,6 +20,7 @@ async fn assert_lost(browser: &Browser) {
     browser.until(LOST).await;
     let page = browser.text("header").await;
     assert!(page.contains("Connection lost"), "{page}");
+    assert!(page.contains("may be down"), "{page}");
     assert!(browser.text("#node-status").await.contains("? unknown"));
     assert_eq!(browser.eval("document.title").await, "? connection lost");
     // Old states are marked with "was".
@@ -109,8 +112,18 @@ fn a_hanging_node_is_lost() {
                      .observe(document.getElementById('lost'), { attributes: true }), true)";
         browser.eval(watch).await;
 
+        // Records the page at the moment at which it first says that it waits.
+        let watch = "(new MutationObserver(([{ target }]) => { if (target.textContent.startsWith('waiting')) \
+                     window.waiting ??= [document.title, $('node-status').dataset.state, \
+                     getComputedStyle($('main')).filter, $('facts').textContent]; }) \
+                     .observe($('connection'), { childList: true }), true)";
+        browser.eval(watch).await;
+
         node.signal("STOP");
         assert_lost(browser).await;
+        let facts = browser.eval("$('facts').textContent").await;
+        let expected = json!(["? waiting for the node", "unknown", "grayscale(1)", facts]);
+        assert_eq!(browser.eval("window.waiting").await, expected);
         // The timeout is 12 s, although the stream is still open. The margin is for a busy machine.
         let silence = browser.eval("window.lost_at - lastStateAt").await;
         let silence = Duration::from_secs_f64(silence.as_f64().unwrap() / 1000.0);
@@ -120,6 +133,45 @@ fn a_hanging_node_is_lost() {
         node.signal("CONT");
         browser.until(LIVE).await;
         assert_eq!(browser.eval(LOST).await, false);
+        assert_eq!(browser.eval("document.body.className").await, "");
+    });
+}
+
+#[test]
+fn a_response_without_the_state_is_named_as_the_cause() {
+    let served = Served::new(|service| service);
+    browse(async |browser| {
+        let service = HealthService::builder(&served.health).details().build();
+        let (proxy, refusal) = tokio::sync::watch::channel(None);
+        let app = Router::new().fallback(async move |request: Request| match *refusal.borrow() {
+            Some(status) => (status, "<p>a proxy</p>").into_response(),
+            None => service.respond(&request).into_response(),
+        });
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("http://{}", listener.local_addr().unwrap());
+        served
+            .health
+            .spawn(async { axum::serve(listener, app).await.unwrap() });
+        browser.open_page(&address).await;
+
+        for (status, cause, may_be_down) in [
+            (StatusCode::FORBIDDEN, "forbidden (403)", false),
+            (StatusCode::NOT_FOUND, "this address (404)", false),
+            (StatusCode::OK, "not JSON", false),
+            (StatusCode::BAD_GATEWAY, "responds with 502", true),
+        ] {
+            proxy.send_replace(Some(status));
+            browser
+                .until(&format!(
+                    "(refresh(), $('lost').innerText.includes({cause:?}))"
+                ))
+                .await;
+            let text = browser.text("#lost").await;
+            assert_eq!(text.contains("may be down"), may_be_down, "{text}");
+        }
+
+        proxy.send_replace(None);
+        browser.until(&format!("(refresh(), {LIVE})")).await;
     });
 }
 
@@ -193,7 +245,7 @@ fn the_page_is_live_without_the_event_stream() {
         browser
             .emulate(
                 "Page.addScriptToEvaluateOnNewDocument",
-                serde_json::json!({ "source": block_events }),
+                json!({ "source": block_events }),
             )
             .await;
 
@@ -236,7 +288,7 @@ fn six_pages_of_one_node_do_not_block_each_other() {
     let node = Node::start(&["--without-own-checks", "--file-check", &check]);
 
     browse(async |browser| {
-        let watch = serde_json::json!({ "source": WATCH });
+        let watch = json!({ "source": WATCH });
         let open = async || {
             let command = "Page.addScriptToEvaluateOnNewDocument";
             browser.emulate(command, watch.clone()).await;

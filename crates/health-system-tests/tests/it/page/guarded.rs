@@ -4,8 +4,9 @@ use fantoccini::key::Key;
 use health_core::ReporterSpec;
 use health_http::Token;
 use health_testkit::server::free_port;
+use serde_json::json;
 
-use super::browser::browse;
+use super::browser::{browse, browse_with};
 use super::served::Served;
 use crate::process::{Directory, Node};
 
@@ -26,6 +27,13 @@ fn nothing_is_shown_without_a_token() {
         let page = browser.text("body").await;
         assert!(!page.contains("queue") && !page.contains("✓"), "{page}");
         assert!(page.contains("only to clients with a token"), "{page}");
+
+        assert_eq!(browser.text("#login-error").await, "");
+        browser.click("#token").await;
+        browser.type_text("   \n").await;
+        browser
+            .until("document.getElementById('login-error').innerText === 'The token is blank.'")
+            .await;
 
         // A header cannot hold these quotes. The page asks again, also after a reload.
         browser.click("#token").await;
@@ -180,4 +188,25 @@ fn nothing_is_shown_until_a_token_is_accepted() {
         // An accepted token survives a reload.
         browser.open_page(&node.address).await;
     });
+}
+
+#[test]
+fn the_page_works_if_the_browser_blocks_site_data() {
+    let served =
+        Served::new(|service| service.require_token(Token::new("Zm9vYmFy0123456789").unwrap()));
+
+    browse_with(
+        json!({ "profile.default_content_setting_values.cookies": 2 }),
+        async |browser| {
+            browser.go_to(&served.address).await;
+            let access = "(() => { try { return sessionStorage.length; } catch (error) { return error.name; } })()";
+            assert_eq!(browser.eval(access).await, "SecurityError");
+
+            browser.until("document.activeElement.id === 'token'").await;
+            browser.type_text("Zm9vYmFy0123456789\n").await;
+            browser
+                .until("document.title === '✓ served: healthy'")
+                .await;
+        },
+    );
 }

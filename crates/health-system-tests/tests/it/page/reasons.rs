@@ -1,14 +1,19 @@
 //! The first screen says which probe fails, and links to the checks that cause it.
 
+use health_core::ReporterSpec;
 use serde_json::{Value, json};
 
 use super::browser::browse;
+use super::served::Served;
 use crate::process::{Directory, Node};
 
 /// The title and the links of each banner that is entirely on the first screen.
 const BANNERS: &str = "[...document.querySelectorAll('.banner')] \
     .filter((it) => !it.hidden && it.getBoundingClientRect().bottom + scrollY <= innerHeight) \
     .map((it) => [...it.querySelectorAll('strong, a')].map((it) => it.innerText).join('|')).join(' / ')";
+
+/// What screen readers announce.
+const ANNOUNCEMENT: &str = "document.getElementById('announcement').textContent";
 
 fn banners_are(expected: &str) -> String {
     format!("{BANNERS} === {expected:?}")
@@ -48,11 +53,20 @@ fn a_failing_probe_has_a_banner_that_leads_to_its_checks() {
         browser.until("document.title === '! n1: degraded'").await;
         assert_eq!(browser.eval(BANNERS).await, "");
 
+        assert_eq!(browser.eval(ANNOUNCEMENT).await, "the node is degraded");
+
         directory.remove("key");
         browser.until(&banners_are("Liveness fails|key")).await;
         assert_eq!(browser.text("#node-status").await, "✕ liveness fails");
         let row = browser.text("#check-key .name").await;
         assert!(row.contains("liveness"), "{row}");
+
+        // The node has been degraded for longer.
+        let is_later = "Date.parse(document.querySelector('#not-live time').dateTime) > node.since";
+        assert_eq!(browser.eval(is_later).await, true);
+        let since = browser.text("#not-live time").await;
+        let expected = format!("the node is degraded. Liveness fails {}", since.trim());
+        assert_eq!(browser.eval(ANNOUNCEMENT).await, expected);
 
         directory.remove("db");
         let both = "Liveness fails|key / Not ready|db";
@@ -104,5 +118,96 @@ fn on_a_phone_a_failing_check_comes_before_the_sections() {
 
         directory.write("cache");
         browser.until(&is_first("sections")).await;
+    });
+}
+
+#[test]
+fn a_shutdown_says_why_it_began_and_what_it_waits_for() {
+    let directory = Directory::new("page-shutdown");
+    let check = directory.check("db", ":critical");
+
+    browse(async |browser| {
+        for (has_failed, reason, banners, badge, colour) in [
+            (
+                false,
+                "received SIGTERM",
+                "Not ready",
+                "! stopping",
+                "degraded",
+            ),
+            (true, "`db`", "Not ready|db", "✕ stopping", "unhealthy"),
+        ] {
+            directory.write("db");
+            let node = Node::start_as(&[
+                "--listen=127.0.0.1:0",
+                "--without-own-checks",
+                "--interval=100ms",
+                "--drain-delay=2m",
+                "--deadline=10m",
+                "--critical-mode=enforce",
+                "--critical-sustained=100ms",
+                "--critical-grace=0",
+                "--file-check",
+                &check,
+            ]);
+            browser.open_page(&node.address).await;
+            browser.until("node.status === 'healthy'").await;
+
+            if has_failed {
+                directory.remove("db");
+            } else {
+                node.signal("TERM");
+            }
+            let waits =
+                "waiting for load balancers to stop sending requests (a drain delay of 2 min)";
+            let banner = "document.getElementById('not-ready')";
+            browser
+                .until(&format!("{banner}.innerText.includes({waits:?})"))
+                .await;
+
+            for part in ["#node-message", "#timeline li"] {
+                let text = browser.text(part).await;
+                assert!(text.contains(reason), "{part}: {text}");
+            }
+            assert_eq!(browser.eval(BANNERS).await, banners);
+            assert_eq!(browser.text("#node-status").await, badge);
+            assert_eq!(
+                browser.eval(&format!("{banner}.dataset.state")).await,
+                colour
+            );
+        }
+    });
+}
+
+#[test]
+fn the_timeline_keeps_a_whole_outage_and_says_what_it_has_dropped() {
+    let served = Served::new(|service| service);
+    let [db, queue] =
+        ["db", "queue"].map(|name| served.healthy(ReporterSpec::new(name).critical()));
+    let others = served.others(300);
+    db.set_unhealthy("gone");
+    queue.set_unhealthy("gone");
+    db.set_healthy();
+    queue.set_healthy();
+
+    browse(async |browser| {
+        browser.open_page(&served.address).await;
+        assert_eq!(browser.text("#dropped").await, "");
+
+        for other in &others {
+            other.set_degraded("late");
+        }
+        browser
+            .until("document.querySelector('#timeline .name').textContent === 'other-299'")
+            .await;
+        let changes = "[...document.querySelectorAll('#timeline li')]\
+            .filter((it) => it.children[1].textContent === 'db').map((it) => it.dataset.state)";
+        assert_eq!(browser.eval(changes).await, json!(["healthy", "unhealthy"]));
+        // They are not older than the outage.
+        let note = browser.text("#dropped").await;
+        assert!(
+            note.contains(" entries dropped, the latest from "),
+            "{note}"
+        );
     });
 }

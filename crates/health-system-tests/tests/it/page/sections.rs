@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use health_core::{
-    CheckExt, CheckStatus, check_fn,
+    CheckExt, CheckStatus, ReporterSpec, check_fn,
     extension::{Extension, Field, Row, Section, Series},
 };
 use health_testkit::postgres::{self, admin, admin_address};
@@ -125,6 +125,39 @@ impl Extension for Tables {
     fn sections(&self) -> Vec<Section> {
         self.0.clone()
     }
+}
+
+#[test]
+fn on_a_phone_what_is_wrong_comes_before_what_is_well() {
+    const ORDER: &str = "[...document.querySelectorAll('.check, tbody tr')].filter((it) => it.checkVisibility())\
+                         .map((it) => it.id || it.dataset.key).slice(0, 4).join(' ')";
+    let served = Served::new(|service| service);
+    let _others = served.others(50);
+    let check = served.healthy(ReporterSpec::new("lag"));
+    check.set_degraded("late");
+
+    browse(async |browser| {
+        browser.emulate_phone().await;
+        for (status, expected) in [
+            (CheckStatus::Degraded, "check-lag second first job"),
+            (
+                CheckStatus::Healthy,
+                "check-lag check-other-000 check-other-001 check-other-002",
+            ),
+        ] {
+            let healthy = |name| Row::new(name).status(CheckStatus::Healthy);
+            let followers = [healthy("first"), Row::new("second").status(status)];
+            let tables = Tables(vec![
+                Section::new("Jobs", [healthy("job")]),
+                Section::new("Replication", followers),
+            ]);
+            served.health.detach("tables");
+            served.health.attach("tables", tables).unwrap();
+
+            browser.open_page(&served.address).await;
+            assert_eq!(browser.eval(ORDER).await, expected);
+        }
+    });
 }
 
 #[test]

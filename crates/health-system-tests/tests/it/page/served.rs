@@ -1,6 +1,6 @@
 //! A server in the process of the test, for settings that the `node` example has no flag for.
 
-use health_core::Health;
+use health_core::{Health, Reporter, ReporterSpec};
 use health_http::server::ServerHandle;
 use health_http::{HealthServer, HealthServiceBuilder};
 use tokio::runtime::{Builder, Runtime};
@@ -35,6 +35,19 @@ impl Served {
             _server: server,
             runtime,
         }
+    }
+
+    /// Registers a reporter that is healthy.
+    pub(super) fn healthy(&self, spec: ReporterSpec) -> Reporter {
+        let reporter = self.health.register_reporter(spec).unwrap();
+        reporter.set_healthy();
+        reporter
+    }
+
+    /// Registers this many healthy reporters, named `other-000` and so on.
+    pub(super) fn others(&self, count: usize) -> Vec<Reporter> {
+        let specs = (0..count).map(|number| ReporterSpec::new(format!("other-{number:03}")));
+        specs.map(|spec| self.healthy(spec)).collect()
     }
 
     /// Runs `task` in the node's own runtime.
