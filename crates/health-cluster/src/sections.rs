@@ -63,19 +63,16 @@ fn incident_row(incident: Incident) -> Row {
 
 fn member_row(member: Member, leader: Option<&String>) -> Row {
     let is_leader = leader == Some(&member.id);
-    let mut row = Row::new(member.id).status(member.status);
+    let mut row = Row::new(&member.id)
+        .status(member.status)
+        .message(member_message(&member));
     if is_leader {
         row = row.highlight();
     }
-    if !member.failing.is_empty() {
-        let label = match member.status {
-            CheckStatus::Unknown => "last seen failing",
-            _ => "failing",
-        };
-        row = row.message(format!("{label}: {}", member.failing.join(", ")));
-    } else if member.status == CheckStatus::Unhealthy && !member.critical.is_empty() {
-        // A check that waits for evidence makes its member unhealthy without failing.
-        row = row.message(format!("waiting for: {}", member.critical.join(", ")));
+    if member.status == CheckStatus::Stopping && member.has_failed {
+        row = row
+            .status(CheckStatus::Unhealthy)
+            .field("state", text("stopping"));
     }
     if member.maintenance.is_some() && member.status == CheckStatus::Healthy {
         row = row
@@ -83,10 +80,16 @@ fn member_row(member: Member, leader: Option<&String>) -> Row {
             .field("state", text("maintenance"));
     }
 
+    let ready = match member.readiness() {
+        Some(true) => "yes",
+        Some(false) => "no",
+        None => "unknown",
+    };
+    let maintenance_end = member.maintenance_end();
     let seen = member.seen.and_then(|age| clock::wall().checked_sub(age));
     row = row
         .field("role", text(if is_leader { "leader" } else { "member" }))
-        .field("ready", text(if member.ready { "yes" } else { "no" }))
+        .field("ready", text(ready))
         .field("version", Field::Text(member.version))
         .field("seen", seen.map_or_else(|| text("never"), Field::Time));
 
@@ -96,13 +99,37 @@ fn member_row(member: Member, leader: Option<&String>) -> Row {
     if let Some(height) = member.height {
         row = row.field("height", Field::Text(height.to_string()));
     }
-    if let Some(phase) = member.phase {
-        row = row.field("phase", Field::Text(phase.to_string()));
-    }
     if let Some(reason) = member.maintenance {
         row = row.field("maintenance", Field::Text(reason));
     }
+    if let Some(end) = maintenance_end {
+        row = row.field("maintenance ends", Field::Time(end));
+    }
     row
+}
+
+/// Says why the member stops, and which of its checks fail.
+fn member_message(member: &Member) -> String {
+    let mut parts = Vec::new();
+    if let Some(stopping) = &member.stopping {
+        let reason = &stopping.reason;
+        parts.push(match member.status {
+            CheckStatus::Unknown => format!("last seen stopping: {reason}"),
+            _ => format!("{reason}; waiting for {}", stopping.waiting_for),
+        });
+    }
+
+    if !member.failing.is_empty() {
+        let label = match member.status {
+            CheckStatus::Unknown => "last seen failing",
+            _ => "failing",
+        };
+        parts.push(format!("{label}: {}", member.failing.join(", ")));
+    } else if member.status == CheckStatus::Unhealthy && !member.critical.is_empty() {
+        // A check that waits for evidence makes its member unhealthy without failing.
+        parts.push(format!("waiting for: {}", member.critical.join(", ")));
+    }
+    parts.join("; ")
 }
 
 fn job_row(name: &str, job: &JobStatus, doubt: Option<&str>) -> Row {

@@ -54,6 +54,7 @@ fn column(row: &Object<'_>, name: &str) -> String {
 
 fn format_field(name: &str, json: &str) -> String {
     match (name, json.parse::<Value>()) {
+        ("ready", Ok(Value::Null)) => "unknown".to_owned(),
         (_, Ok(Value::Null)) => "-".to_owned(),
         ("document", _) | (_, Err(_)) => json_line(json),
         ("seen", Ok(value)) => value.as_u64().map_or_else(|| cell(&value), age),
@@ -132,6 +133,12 @@ mod tests {
             render(&rows.to_string()),
             "MEMBER    A\nnode-100  -\nb         yes\nc         x, y\n"
         );
+    }
+
+    #[test]
+    fn an_unknown_readiness_is_not_shown_as_no() {
+        let rows = serde_json::json!([{"ready": true}, {"ready": false}, {"ready": null}]);
+        assert_eq!(render(&rows.to_string()), "READY\nyes\nno\nunknown\n");
     }
 
     #[test]

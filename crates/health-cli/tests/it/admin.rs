@@ -141,7 +141,9 @@ fn operate([a, b]: &[Node; 2]) {
         "disk",
     );
     assert!(!b.is_ready());
-    a.expect("viewer", "members URL", 0, "s ago");
+    let members = a.expect("viewer", "members URL", 0, "s ago");
+    let ends: Vec<_> = members.lines().map(|line| line.ends_with('Z')).collect();
+    assert_eq!(ends, [false, false, true], "{members}");
     a.expect(
         "viewer",
         "members URL --json",

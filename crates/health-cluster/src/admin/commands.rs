@@ -91,8 +91,8 @@ async fn members(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
     let rows = state.members.iter().map(|member| {
         json!({
             "member": member.id, "leader": state.leader.as_ref() == Some(&member.id), "status": member.status,
-            "ready": member.ready, "version": member.version, "maintenance": member.maintenance,
-            "failing": member.failing,
+            "ready": member.readiness(), "version": member.version, "maintenance": member.maintenance,
+            "until": member.maintenance_end().map(Timestamp), "failing": member.failing,
             "jobs": member.jobs.keys().collect::<Vec<_>>(), "seen": member.seen.map(|seen| seen.as_secs()),
         })
     });

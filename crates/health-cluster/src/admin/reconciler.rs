@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::desired::{DesiredState, Maintenance};
 use super::state::Applied;
 use super::store;
+use crate::clock::system_time;
 use crate::leader::leadership::StopCause;
 use crate::shared::Shared;
 use crate::store::{StoreError, keys};
@@ -178,8 +179,9 @@ fn set_maintenance(shared: &Shared, applied: &mut Applied, setting: Maintenance)
 
     // The node itself ends the maintenance after `for_ms`, even if the store is down by then.
     if let Some(health) = shared.health.upgrade() {
+        let end = setting.until_unix_ms.map(system_time);
         // The heartbeat shows if a maintenance file keeps the node out of service.
-        let _ = MaintenanceRequest::new(reason, for_ms).apply(&health);
+        let _ = MaintenanceRequest::new(reason, for_ms).apply_until(&health, end);
     }
 
     // The heartbeats confirm the setting only after it has taken effect.

@@ -1,14 +1,14 @@
 //! The state that a member publishes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use health_core::integration::extension_state;
-use health_core::integration::peek;
+use health_core::integration::{Stopping, extension_state, maintenance_end, peek};
 use health_core::model::{Cause, Lifecycle, Phase, ReadinessOverride};
 use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Report, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::clock;
 use crate::incidents::digest::Digests;
 use crate::leader::job_status::JobStates;
 use crate::store::keys;
@@ -149,8 +149,14 @@ pub struct Member {
     /// Whether the member is ready. It is false for an unknown member, and for one that is not yet
     /// known to be running.
     pub ready: bool,
+    /// Whether the member's record says that it is ready, but a dead process may have left it.
+    #[serde(skip)]
+    pub(crate) may_be_ready: bool,
     /// The reason for the member's maintenance, or `None` if it is in service.
     pub maintenance: Option<String>,
+    /// When the maintenance ends by itself, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) maintenance_until_ms: Option<u64>,
     /// The names of up to 16 failing checks.
     pub failing: Vec<String>,
     /// The names of the checks that are critical for readiness and whose latest result is
@@ -172,6 +178,9 @@ pub struct Member {
     /// only a later release knows.
     #[serde(deserialize_with = "read_phase")]
     pub phase: Option<Phase>,
+    /// Why the member stops, and what it waits for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stopping: Option<Stopping>,
     /// Whether a failure began its shutdown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_failed: bool,
@@ -225,12 +234,16 @@ impl Member {
                 Some(ReadinessOverride::Maintenance(reason)) => Some(reason.to_string()),
                 _ => None,
             },
+            maintenance_until_ms: maintenance_end(health)
+                .and_then(|end| end.duration_since(SystemTime::UNIX_EPOCH).ok())
+                .map(clock::millis),
             failing,
             critical,
             budgets: Some(budgets),
             version: report.version.to_string(),
             lag: state.lag.map(|lag| lag.as_secs_f64()),
             phase: state.shutdown_phase,
+            stopping: state.stopping,
             has_failed: state.has_failed,
             seen: Some(Duration::ZERO),
             ..Self::default()
@@ -244,7 +257,9 @@ impl Member {
             incarnation: String::new(),
             status: CheckStatus::Unknown,
             ready: false,
+            may_be_ready: false,
             maintenance: None,
+            maintenance_until_ms: None,
             failing: Vec::new(),
             critical: Vec::new(),
             budgets: None,
@@ -253,6 +268,7 @@ impl Member {
             lag: None,
             height: None,
             phase: None,
+            stopping: None,
             has_failed: false,
             seen: None,
             config: BTreeMap::new(),
@@ -290,6 +306,16 @@ impl Member {
     pub(crate) fn has_budget(&self, name: &str) -> bool {
         let budgets = self.budgets.as_ref();
         budgets.is_none_or(|budgets| budgets.iter().any(|check| check == name))
+    }
+
+    /// Whether the member is ready, as operators see it; `None` if that is unknown.
+    pub(crate) fn readiness(&self) -> Option<bool> {
+        (self.is_present() && !self.may_be_ready).then_some(self.ready)
+    }
+
+    /// When the member's maintenance ends by itself, if it does.
+    pub(crate) fn maintenance_end(&self) -> Option<SystemTime> {
+        self.maintenance_until_ms.map(clock::system_time)
     }
 
     pub(crate) fn fitness(&self) -> Fitness {

@@ -88,6 +88,14 @@ fn a_heartbeat_with_and_without_its_budgets() {
 }
 
 #[test]
+fn a_heartbeat_with_the_end_of_a_maintenance_and_the_explanation_of_a_shutdown() {
+    let mut record = heartbeat();
+    record["member"]["maintenance_until_ms"] = 9.into();
+    record["member"]["stopping"] = json!({"reason": "received SIGTERM", "waiting_for": "a step"});
+    assert_readable::<Heartbeat>(&record, &["/member/stopping"]);
+}
+
+#[test]
 fn a_member_with_an_unknown_status_and_phase_stays_listed() {
     let mut later = heartbeat();
     later["member"]["status"] = "warming".into();

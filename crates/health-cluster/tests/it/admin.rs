@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use health_cluster::{MemoryStore, Record, Records, Store, StoreError, Version, keys};
-use health_core::integration::{Summary, audit_log, extension_command};
+use health_core::integration::json::Timestamp;
+use health_core::integration::{Summary, audit_log, extension_command, extension_json};
 use health_core::{Health, Probe};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -135,6 +136,46 @@ async fn maintenance_expires_unless_it_was_replaced() {
         sleep(LEASE * 10).await;
         assert_eq!(is_ready(&nodes[1]), !is_replaced);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_members_show_the_end_of_a_maintenance() {
+    let (nodes, _) = cluster(2).await;
+    for for_ms in [Some(1_800_000), None] {
+        let request = json!({"on": true, "member": "1", "for_ms": for_ms});
+        let result = run(&nodes[0], "maintenance", request).await.unwrap();
+        assert_eq!(result["until"].is_string(), for_ms.is_some());
+        sleep(LEASE).await;
+
+        let members = run(&nodes[0], "members", json!({})).await.unwrap();
+        assert_eq!(members[0]["until"], Value::Null);
+        assert_eq!(members[1]["until"], result["until"]);
+
+        let state = extension_json(&nodes[0], "cluster").unwrap();
+        let until_ms = state["members"][1]["maintenance_until_ms"].as_u64();
+        let until = until_ms.map(|ms| Timestamp(UNIX_EPOCH + Duration::from_millis(ms)));
+        assert_eq!(json!(until), result["until"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_readiness_of_a_member_is_unknown_without_evidence() {
+    let store = FaultyStore::default();
+    let nodes = ["a", "b"].map(node);
+    let readiness = async |node: &Health| {
+        let members = run(node, "members", json!({})).await.unwrap();
+        json!([members[0]["ready"], members[1]["ready"]])
+    };
+    for health in &nodes {
+        crate::builder(health).join(store.clone()).await.unwrap();
+        sleep(LEASE).await;
+    }
+    assert_eq!(readiness(&nodes[0]).await, json!([true, true]));
+
+    nodes[0].begin_maintenance("disk");
+    store.set(Fault::Stalls);
+    sleep(LEASE * 3).await;
+    assert_eq!(readiness(&nodes[0]).await, json!([false, null]));
 }
 
 #[tokio::test(start_paused = true)]

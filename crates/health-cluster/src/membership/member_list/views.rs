@@ -37,6 +37,7 @@ impl MemberList {
         let others = self.listed().map(|(_, entry)| {
             let mut member = entry.heartbeat.member.clone();
             member.seen = Some(now.saturating_sub(entry.seen_at));
+            member.may_be_ready = member.ready && !entry.is_confirmed;
             member.ready &= entry.is_confirmed;
             if is_unknown(entry) {
                 member.status = CheckStatus::Unknown;

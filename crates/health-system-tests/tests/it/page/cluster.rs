@@ -1,10 +1,17 @@
 //! The page of a member shows who leads, and only what the member can see.
 
+use std::time::Duration;
+
+use health_cluster::{Cluster, MemoryStore};
+use health_core::Health;
+use health_core::integration::extension_command;
+use health_shutdown::Shutdown;
 use serde_json::{Value, json};
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions as _, Connection as _};
 
 use super::browser::browse;
+use super::served::Served;
 use crate::process::{Directory, Node};
 
 /// The status and the name of each row of a table.
@@ -69,6 +76,10 @@ fn a_member_shows_a_new_leader_and_what_it_cannot_see_without_the_store() {
         for part in ["no leader is known", "1 of 3 members, 2 unknown"] {
             assert!(page.contains(part), "{part}: {page}");
         }
+        let ready = "Object.fromEntries([...document.querySelectorAll('[data-name=ready]')]\
+                     .map((it) => [it.parentNode.dataset.key, it.textContent]))";
+        let ready = browser.eval(ready).await;
+        assert_eq!([&ready[new], &ready[third]], ["unknown", "yes"]);
 
         let state: Value = serde_json::from_str(&following.get("/health/cluster").1).unwrap();
         assert_eq!(state["leader"], Value::Null);
@@ -81,5 +92,64 @@ fn a_member_shows_a_new_leader_and_what_it_cannot_see_without_the_store() {
         lock.close().await.unwrap();
         browser.until(&format!("{leader} === '{third}'")).await;
         browser.until(&shows("Jobs", "work ✓ healthy")).await;
+    });
+}
+
+#[test]
+fn the_end_of_a_maintenance_is_shown() {
+    let served = Served::new(|service| service);
+    browse(async |browser| {
+        let cluster = Cluster::builder(&served.health).join(MemoryStore::new());
+        let _cluster = cluster.await.unwrap();
+        let command = extension_command(&served.health, "maintenance").unwrap();
+        let zone = json!({ "timezoneId": "UTC" });
+        browser.emulate("Emulation.setTimezoneOverride", zone).await;
+
+        for for_ms in [Some(5 * 3_600_000), None] {
+            let request = json!({"on": true, "reason": "disk", "for_ms": for_ms, "force": true});
+            let result = command.run("ann", request).await.unwrap();
+            browser.open_page(&served.address).await;
+
+            let mut lines = vec!["in maintenance: disk".to_owned()];
+            let until = result["until"].as_str();
+            lines.extend(until.map(|until| format!("ends at {} UTC", &until[11..19])));
+            let banner = "[...document.querySelectorAll('#not-ready p')].map((it) => it.innerText)";
+            assert_eq!(browser.eval(banner).await, json!(lines));
+
+            let cell = "document.querySelector('[data-name=\"maintenance ends\"]')?.textContent";
+            assert_eq!(browser.eval(cell).await, json!(for_ms.map(|_| "in 5 h")));
+            assert_eq!(browser.text("[data-name=ready]").await, "no");
+        }
+    });
+}
+
+#[test]
+fn a_stopping_member_says_why_and_what_it_waits_for() {
+    let served = Served::new(|service| service);
+    browse(async |browser| {
+        let store = MemoryStore::new();
+        let other = Health::builder().node_id("other").build();
+        let shutdown = Shutdown::builder(&other).deadline(Duration::from_mins(10));
+        let shutdown = shutdown
+            .drain_delay(Duration::from_mins(2))
+            .install()
+            .unwrap();
+        for health in [&served.health, &other] {
+            let cluster = Cluster::builder(health).interval(Duration::from_secs(1));
+            cluster.join(store.clone()).await.unwrap();
+        }
+
+        shutdown.request("a new version");
+        tokio::spawn(async move { shutdown.run().await });
+        browser.open_page(&served.address).await;
+        let message = "document.querySelector('[data-key=other] .words')?.textContent";
+        let expected = "requested by the service (a new version); \
+                        waiting for load balancers to stop sending requests (a drain delay of 2 min)";
+        browser.until(&format!("{message} === {expected:?}")).await;
+
+        let members = browser.eval(&rows("Members")).await;
+        assert_eq!(members, "other ! stopping,served ✓ healthy");
+        assert_eq!(browser.text("[data-key=served] .words").await, "");
+        assert!(!browser.text("#sections").await.contains("drain_delay"));
     });
 }
