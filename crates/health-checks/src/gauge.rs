@@ -60,7 +60,8 @@ use crate::validation::Validated;
 /// any number is healthy.
 ///
 /// Each run calls `read` on a dedicated thread, so it may block. The number is in the `value`
-/// detail, or in `value_seconds` for a [`Duration`].
+/// detail, or in `value_seconds` for a [`Duration`]. `health-http` exports it as the
+/// `health_check_value` or `health_check_value_seconds` metric.
 ///
 /// # Examples
 ///

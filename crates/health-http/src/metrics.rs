@@ -17,6 +17,8 @@
 //! | `health_check_score{check}` | gauge | the [score](CheckState::score) of the check, 0 to 1 |
 //! | `health_check_consecutive_failures{check}` | gauge | unhealthy results in a row, up to the latest |
 //! | `health_check_duration_seconds{check}` | gauge | how long the latest run took; absent before the first |
+//! | `health_check_value{check}` | gauge | the number of a `gauge` check: its `value` detail |
+//! | `health_check_value_seconds{check}` | gauge | the same for a duration: its `value_seconds` detail |
 //! | `health_check_runs_total{check,outcome}` | counter | results by `healthy`, `degraded`, `unhealthy`, `timeout`, `panic` |
 //! | `health_http_requests_total{code,route}` | counter | requests to the health endpoints of the node |
 //! | `health_http_connections` | gauge | open connections; this and the following metrics need a `HealthServer` |
@@ -26,8 +28,9 @@
 //! | `health_http_accept_failures_total` | counter | failures to accept a connection |
 //!
 //! The status of a check that is switched off is `disabled`. A check has a score only while it is
-//! enabled and has a result. A check that is unregistered has no series, and the counters of a
-//! check that is replaced start at 0. Each [extension](health_core::extension), such as a shutdown
+//! enabled and has a result. It has a value only while its latest run has reported one, and that
+//! result has not expired. A check that is unregistered has no series, and the counters of a check
+//! that is replaced start at 0. Each [extension](health_core::extension), such as a shutdown
 //! manager, a lag monitor or a cluster, adds the metrics that its crate lists.
 
 #[cfg(any(feature = "metrics", feature = "metrics024"))]
@@ -244,9 +247,24 @@ fn check_metrics(report: &Report) -> Vec<Metric> {
             "How long the latest run of the check took.",
         )
         .series(["check"], durations),
+        Metric::gauge("health_check_value", "The number that the check has read.")
+            .series(["check"], values(report, "value")),
+        Metric::gauge(
+            "health_check_value_seconds",
+            "The duration that the check has read.",
+        )
+        .series(["check"], values(report, "value_seconds")),
         Metric::counter("health_check_runs_total", "Results of the check.")
             .series(["check", "outcome"], runs),
     ]
+}
+
+/// The current number in the `detail` of each check that has one.
+fn values<'a>(report: &'a Report, detail: &'a str) -> impl Iterator<Item = ([&'a str; 1], f64)> {
+    // Otherwise the details may be those of an earlier result.
+    let is_current = |check: &CheckState| check.cause() == Cause::Reported && !check.is_reporter();
+    let current = report.checks.iter().filter(move |check| is_current(check));
+    current.filter_map(move |check| Some(([check.name()], check.details()?.get(detail)?.as_f64()?)))
 }
 
 fn status_label(check: &CheckState) -> &'static str {

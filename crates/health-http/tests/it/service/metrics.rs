@@ -113,6 +113,43 @@ async fn a_check_has_a_score_while_it_is_enabled_and_has_a_result() {
     assert!(!samples(&service).await.contains(SCORE));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_check_has_a_value_only_while_it_is_current() {
+    const VALUE: &str = r#"health_check_value{check="queue"}"#;
+    let (health, service) = node();
+    let (next, outcome) = tokio::sync::watch::channel(None::<Outcome>);
+    let check = check_fn("queue", move |_| {
+        let outcome = outcome.borrow().clone();
+        async move {
+            match outcome {
+                Some(outcome) => outcome,
+                None => std::future::pending().await,
+            }
+        }
+    });
+    health.register(check).unwrap();
+    health.start().unwrap();
+    let run = async |outcome| {
+        next.send_replace(outcome);
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        samples(&service).await
+    };
+    let full = || Some(Outcome::unhealthy("full").detail("value", 1000));
+
+    for without_value in [
+        None,
+        Some(Outcome::failed("gone")),
+        Some(Outcome::healthy().detail("value", "many")),
+    ] {
+        assert!(run(full()).await.contains(&format!("{VALUE} 1000\n")));
+        assert!(!run(without_value).await.contains(VALUE));
+    }
+
+    assert!(run(full()).await.contains(VALUE));
+    health.disable("queue").unwrap();
+    assert!(!samples(&service).await.contains(VALUE));
+}
+
 #[tokio::test]
 async fn requests_are_counted_by_route_and_code() {
     let (_health, service) = node();
