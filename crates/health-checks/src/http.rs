@@ -10,6 +10,7 @@
 
 mod certificate;
 mod certificate_check;
+mod certificate_file;
 mod chain;
 #[doc(hidden)]
 pub mod client;
@@ -19,6 +20,8 @@ mod handshake;
 mod http_check;
 mod redirect;
 mod reported_status;
+mod starttls;
+mod tls_server;
 
 pub use certificate_check::CertificateCheck;
 pub use http_check::HttpCheck;

@@ -101,6 +101,9 @@ mod validation;
 
 #[cfg(feature = "distributed")]
 pub mod distributed;
+#[cfg(feature = "http")]
+#[doc(hidden)]
+pub mod file;
 pub mod gauge;
 #[cfg(feature = "http")]
 pub mod http;

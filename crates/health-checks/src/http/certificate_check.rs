@@ -1,7 +1,8 @@
-//! The check of a server's certificate.
+//! The check of a certificate, on a server or in a file.
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
 use async_trait::async_trait;
@@ -13,9 +14,11 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{CertificateError, Error as TlsError};
 
 use super::certificate::{Certificate, date, days_between, unix_time};
+use super::certificate_file::CertificateFile;
+use super::tls_server::TlsServer;
 use super::{chain, handshake};
 use crate::clock;
-use crate::endpoint::{Endpoint, Quoted, is_name};
+use crate::endpoint::{Quoted, is_name};
 use crate::net::connect::{connect, deadline, failed};
 use crate::tls::{self, Tls};
 
@@ -26,11 +29,11 @@ const LIMITS: StatusLimits = StatusLimits::falling(21.0, 3.0);
 /// Ten years.
 const MAX_DAYS: f64 = 3650.0;
 
-/// Checks how many days the certificate of a TLS server remains valid.
+/// Checks how many days a certificate remains valid, on a server or [in a file](Self::from_file).
 ///
 /// Use it to notice a failed renewal before clients do.
 ///
-/// The check is degraded below 21 days and unhealthy below 3. It is also unhealthy if the
+/// The check is degraded below 21 days and unhealthy below 3. It is also unhealthy if a server's
 /// certificate is not valid for the name or the time. With [`Tls::not_verified`] it is at best
 /// degraded. Revocation is not checked.
 ///
@@ -42,12 +45,10 @@ const MAX_DAYS: f64 = 3650.0;
 /// the server presents its certificate first, so the check can evaluate it although the server then
 /// refuses the client.
 ///
-/// `STARTTLS` is not supported.
-///
 /// The check is registered as `certificate`, and runs every hour with a timeout of 10 s. Its
-/// details are `days_left` (negative if expired), `not_after`, `remote_address`, `tls` (`verified`,
-/// `not verified`, `as configured`), `latency_ms`, and `expires_first`: the subject of the
-/// certificate to which `days_left` and `not_after` belong.
+/// details are `days_left` (negative if expired), `not_after`, and `expires_first`: the subject of
+/// the certificate to which these two belong. For a server, it also has `remote_address`,
+/// `latency_ms`, and `tls` (`verified`, `not verified`, `as configured`).
 ///
 /// # Examples
 ///
@@ -55,26 +56,67 @@ const MAX_DAYS: f64 = 3650.0;
 /// use health_checks::http::CertificateCheck;
 ///
 /// let check = CertificateCheck::new("example.com:443").lower_limits(14.0, 7.0);
+/// let database = CertificateCheck::new("postgres://db.example.com/shop");
+/// let mail = CertificateCheck::new("smtp://mail.example.com:587");
+/// let file = CertificateCheck::from_file("/etc/letsencrypt/live/example.com/fullchain.pem");
 /// ```
 #[derive(Debug)]
 #[must_use = "a check does nothing until it is registered"]
 pub struct CertificateCheck {
-    // For an invalid endpoint or name, only the error is kept, because the input may be a URL with
-    // a password.
-    endpoint: Result<Endpoint, String>,
+    // For an invalid source or name, only the error is kept, because the input may be a key, or a
+    // URL with a password.
+    source: Result<Source, String>,
     server_name: Option<Result<String, String>>,
     tls: Tls,
     limits: StatusLimits,
     resolver: Resolver,
 }
 
+/// Where the certificates come from.
+#[derive(Debug)]
+enum Source {
+    Server(TlsServer),
+    File(CertificateFile),
+}
+
 impl CertificateCheck {
-    /// Creates a check of the certificate at `endpoint`, such as `example.com:443`.
+    /// Creates a check of the certificate that the server at `address` presents.
     ///
-    /// Registration fails unless `endpoint` is `host:port`, and there is a [crypto provider](Tls).
-    pub fn new(endpoint: &str) -> Self {
+    /// | address | the handshake begins | default port |
+    /// |---|---|---|
+    /// | `host:port` | at once, as in HTTPS or SMTPS | none |
+    /// | `postgres://host:port`, `postgresql://…` | after PostgreSQL's `SSLRequest` | 5432 |
+    /// | `smtp://host:port` | after `STARTTLS` | 25 |
+    ///
+    /// A server that declines TLS is unhealthy. The check never logs in, and keeps only the host
+    /// and the port of a URL. For a private authority, use [`tls`](Self::tls) in place of
+    /// `sslrootcert`.
+    ///
+    /// Registration fails unless `address` has one of these forms, with one host, and there is a
+    /// [crypto provider](Tls).
+    pub fn new(address: &str) -> Self {
+        Self::with_source(TlsServer::parse(address).map(Source::Server))
+    }
+
+    /// Creates a check of the certificate in a PEM file, such as cert-manager's `tls.crt` or
+    /// certbot's `fullchain.pem`. Each run reads the file again, and follows symbolic links.
+    ///
+    /// The file may also have the certificate's issuers and its key, in any order. The key is
+    /// ignored. Of several unrelated certificates, the first counts. The check is unhealthy if the
+    /// file is missing, damaged or larger than 4 MiB.
+    ///
+    /// Only the dates are checked: those of the certificate, of its issuers in the file, and of its
+    /// root if [`tls`](Self::tls) trusts that. A server may keep presenting its old certificate
+    /// after a renewal, which only a check of [its address](Self::new) notices.
+    ///
+    /// Registration fails if `path` is empty or malformed.
+    pub fn from_file(path: impl Into<PathBuf>) -> Self {
+        Self::with_source(CertificateFile::new(path.into()).map(Source::File))
+    }
+
+    fn with_source(source: Result<Source, String>) -> Self {
         Self {
-            endpoint: Endpoint::parse(endpoint),
+            source,
             server_name: None,
             tls: Tls::default(),
             limits: LIMITS,
@@ -82,10 +124,10 @@ impl CertificateCheck {
         }
     }
 
-    /// Sets the name whose certificate is requested and verified. The default is the endpoint's
+    /// Sets the name whose certificate is requested and verified. The default is the address's
     /// host. Set it to check one server behind a load balancer by its IP address.
     ///
-    /// Registration fails unless `name` is a host name.
+    /// Registration fails unless `name` is a host name, and for the check of a file.
     pub fn server_name(mut self, name: &str) -> Self {
         let name = trim(name);
         let problem = format!("{} is not a host name", Quoted(name));
@@ -110,43 +152,96 @@ impl CertificateCheck {
     }
 
     fn label(&self) -> String {
-        match (&self.endpoint, &self.server_name) {
-            (Ok(endpoint), Some(Ok(name))) => format!("certificate of {name} at {endpoint}"),
-            (Ok(endpoint), _) => format!("certificate of {endpoint}"),
+        match (&self.source, &self.server_name) {
+            (Ok(Source::Server(server)), Some(Ok(name))) => {
+                format!("certificate of {name} at {}", server.endpoint)
+            }
+            (Ok(Source::Server(server)), _) => format!("certificate of {}", server.endpoint),
+            (Ok(Source::File(file)), _) => format!("certificate in {}", file.path().display()),
             (Err(_), _) => "certificate".to_owned(),
         }
+    }
+
+    async fn check_file(&self, file: &CertificateFile, deadline: Instant) -> Outcome {
+        let certificates = match file.read(deadline).await {
+            Ok(certificates) => certificates,
+            Err(error) => return failed(&self.label(), &error),
+        };
+
+        let now = clock::wall();
+        let roots = self.tls.roots().unwrap_or_default();
+        match chain::first_to_expire_of_file(&certificates, roots, now) {
+            Some(first) => self.outcome(&first, now),
+            None => self.unparsable(),
+        }
+    }
+
+    async fn check_server(&self, server: &TlsServer, deadline: Instant) -> Outcome {
+        let begin = clock::now();
+        let (presented, remote) = match self.handshake(server, &self.tls, deadline).await {
+            Ok(handshake) => handshake,
+            Err(error) => return self.failure(server, &error, deadline).await,
+        };
+        let latency = clock::since_ms(begin);
+
+        let now = clock::wall();
+        let outcome = match chain::first_to_expire_of_server(&presented, self.tls.roots(), now) {
+            Some(first) => self.server_outcome(&first, now),
+            None => self.unparsable(),
+        };
+        outcome
+            .detail("latency_ms", latency)
+            .detail("remote_address", remote.to_string())
     }
 
     /// The certificates that the server presents, its own first, and its address.
     async fn handshake(
         &self,
+        server: &TlsServer,
         tls: &Tls,
         deadline: Instant,
     ) -> io::Result<(Vec<CertificateDer<'static>>, SocketAddr)> {
         let config = tls.probe_config()?;
-        let endpoint = self.endpoint.clone().map_err(io::Error::other)?;
         let name = match &self.server_name {
             Some(name) => name.clone().map_err(io::Error::other)?,
-            None => endpoint.host().to_owned(),
+            None => server.endpoint.host().to_owned(),
         };
         let name = ServerName::try_from(name).map_err(io::Error::other)?;
 
-        let (stream, remote) = connect(&self.resolver, &endpoint, |_| {}, deadline).await?;
-        let presented = handshake::certificates(config, name, stream, deadline).await?;
-        Ok((presented, remote))
+        let (stream, remote) = connect(&self.resolver, &server.endpoint, |_| {}, deadline).await?;
+        let presented = handshake::certificates(config, name, stream, server.protocol, deadline);
+        Ok((presented.await?, remote))
     }
 
     /// The outcome of a failed handshake. rustls does not say which certificate has invalid dates,
     /// so the chain is then read again without verification.
-    async fn failure(&self, error: &io::Error, deadline: Instant) -> Outcome {
+    async fn failure(&self, server: &TlsServer, error: &io::Error, deadline: Instant) -> Outcome {
+        let unverified = self.tls.unverified();
         if is_about_dates(error)
-            && let Ok((presented, _)) = self.handshake(&self.tls.unverified(), deadline).await
+            && let Ok((presented, _)) = self.handshake(server, &unverified, deadline).await
             && let now = clock::wall()
             && let Some(invalid) = chain::first_invalid(&presented, now)
         {
-            return self.outcome(&invalid, now);
+            return self.server_outcome(&invalid, now);
         }
         failed(&format!("cannot verify the {}", self.label()), error)
+    }
+
+    fn unparsable(&self) -> Outcome {
+        Outcome::unhealthy(format!("{} cannot be parsed", self.label()))
+    }
+
+    /// Like [`outcome`](Self::outcome), and says whether the server was verified.
+    fn server_outcome(&self, certificate: &Certificate, now: SystemTime) -> Outcome {
+        let outcome = self.outcome(certificate, now);
+        let outcome = outcome.detail("tls", self.tls.detail());
+        if self.tls.is_verified() {
+            return outcome;
+        }
+
+        let status = outcome.status().max(Status::Degraded);
+        let message = format!("{}, and is not verified", outcome.message());
+        outcome.with_status(status).with_message(message)
     }
 
     /// `certificate` is the one that expires first.
@@ -168,21 +263,15 @@ impl CertificateCheck {
             format!("is valid for {days} days, limit {threshold}")
         };
 
-        let mut message = if certificate.is_leaf {
+        let message = if certificate.is_leaf {
             format!("{label} {validity}")
         } else {
             format!("{label} depends on `{subject}`, which {validity}")
         };
-        if !self.tls.is_verified() {
-            status = status.max(Status::Degraded);
-            message += ", and is not verified";
-        }
-
         Outcome::new(status, message)
             .detail("days_left", days)
             .detail_if_known("not_after", date(certificate.not_after))
             .detail("expires_first", subject.clone())
-            .detail("tls", self.tls.detail())
     }
 }
 
@@ -199,31 +288,23 @@ fn is_about_dates(error: &io::Error) -> bool {
 #[async_trait]
 impl Check for CertificateCheck {
     async fn check(&self, cx: &CheckContext) -> Outcome {
-        let begin = clock::now();
-        let deadline = deadline(cx);
-        let (presented, remote) = match self.handshake(&self.tls, deadline).await {
-            Ok(handshake) => handshake,
-            Err(error) => return self.failure(&error, deadline).await,
-        };
-        let latency = clock::since_ms(begin);
-
-        let now = clock::wall();
-        let first = match self.tls.roots() {
-            Some(roots) => chain::first_to_expire(&presented, roots, now),
-            None => chain::first_to_expire_unverified(&presented),
-        };
-        let outcome = match first {
-            Some(first) => self.outcome(&first, now),
-            None => Outcome::unhealthy(format!("{} cannot be parsed", self.label())),
-        };
-        outcome
-            .detail("latency_ms", latency)
-            .detail("remote_address", remote.to_string())
+        match &self.source {
+            Ok(Source::Server(server)) => self.check_server(server, deadline(cx)).await,
+            Ok(Source::File(file)) => self.check_file(file, deadline(cx)).await,
+            Err(problem) => Outcome::unhealthy(problem.clone()),
+        }
     }
 
     fn validate(&self) -> Result<(), BoxError> {
-        self.endpoint.clone()?;
-        tls::provider().map_err(|error| error.problem)?;
+        match self.source.as_ref().map_err(String::clone)? {
+            Source::Server(_) => {
+                tls::provider().map_err(|error| error.problem)?;
+            }
+            Source::File(_) => require(
+                self.server_name.is_none(),
+                "server_name applies to a server, not to a file",
+            )?,
+        }
         self.server_name.clone().transpose()?;
         Ok(self.limits.validate("lower_limits", 0.0..=MAX_DAYS)?)
     }
@@ -303,7 +384,7 @@ mod tests {
             ),
         ] {
             let (certificate, now) = certificate_for(days);
-            let outcome = check.outcome(&certificate, now);
+            let outcome = check.server_outcome(&certificate, now);
             assert_eq!((outcome.status(), outcome.message()), (status, message));
             assert_eq!(outcome.details()["not_after"], "2031-02-03T00:00:00Z");
         }

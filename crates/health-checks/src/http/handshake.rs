@@ -3,19 +3,21 @@
 //! In TLS 1.2, a server refuses a client's certificate during the handshake, after it has proven
 //! its own. tokio-rustls drops the session of a failed handshake, so this module drives rustls.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, copy, sink};
 use tokio::net::TcpStream;
-use tokio::time::timeout_at;
+use tokio::time::{timeout, timeout_at};
 use tokio_rustls::rustls::client::ResolvesClientCert;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, SignatureScheme};
 
+use super::starttls::Protocol;
+use crate::clock;
 use crate::net::connect::timed_out;
 
 /// The certificates that the server presents, its own first. `config` has accepted them, and the
@@ -24,8 +26,11 @@ pub(super) async fn certificates(
     mut config: ClientConfig,
     name: ServerName<'static>,
     mut stream: TcpStream,
+    protocol: Protocol,
     deadline: Instant,
 ) -> io::Result<Vec<CertificateDer<'static>>> {
+    protocol.request_tls(&mut stream, deadline).await?;
+
     let identity = Arc::new(ObservedIdentity {
         inner: config.client_auth_cert_resolver,
         is_requested: AtomicBool::new(false),
@@ -36,10 +41,12 @@ pub(super) async fn certificates(
     let result = timeout_at(deadline.into(), complete(&mut session, &mut stream))
         .await
         .map_err(|_| timed_out("the TLS handshake timed out"))?;
-    // Some servers log connections that are closed without `close_notify`. After a failure, this
-    // sends the alert.
-    session.send_close_notify();
-    let _ = timeout_at(deadline.into(), send(&mut session, &mut stream)).await;
+
+    // Half of the time is kept for judging the certificates.
+    let time_left = deadline.saturating_duration_since(clock::now());
+    let last_message = protocol.last_message().filter(|_| result.is_ok());
+    let closed = close(&mut session, &mut stream, last_message);
+    let _ = timeout(time_left / 2, closed).await;
 
     // rustls has the certificates only after it has verified them and the server's signature.
     let presented = session.peer_certificates().unwrap_or_default();
@@ -64,6 +71,26 @@ async fn complete(session: &mut ClientConnection, stream: &mut TcpStream) -> io:
             ));
         }
         session.process_new_packets().map_err(io::Error::other)?;
+    }
+    Ok(())
+}
+
+/// Ends the session. Some servers log connections that are closed without `close_notify`. After a
+/// failure, this sends the alert.
+async fn close(
+    session: &mut ClientConnection,
+    stream: &mut TcpStream,
+    last_message: Option<&[u8]>,
+) -> io::Result<()> {
+    if let Some(message) = last_message {
+        session.writer().write_all(message)?;
+    }
+    session.send_close_notify();
+    send(session, stream).await?;
+
+    // Closing a socket with unread data resets the connection, and the server may lose the message.
+    if last_message.is_some() {
+        copy(stream, &mut sink()).await?;
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Network checks against real servers and hostile ones.
 
+mod certificate_file;
 mod chain;
 mod client_certificate;
 mod dns;
@@ -11,6 +12,7 @@ mod lent_client;
 mod nginx;
 mod nonstandard;
 mod shared_thread;
+mod starttls;
 mod tcp;
 mod tls;
 mod zone;

@@ -54,7 +54,10 @@ fn debug_output_omits_a_rejected_input() {
     }
 
     let url = "postgres://user:hunter2@db:5432";
-    assert_omitted(CertificateCheck::new(url));
+    assert_omitted(CertificateCheck::new(&url.replace("postgres", "mysql")));
+    assert_omitted(CertificateCheck::from_file(
+        "-----BEGIN PRIVATE KEY----- hunter2",
+    ));
     assert_omitted(CertificateCheck::new("db:5432").server_name(url));
     assert_omitted(DnsCheck::new(url));
     assert_omitted(HttpCheck::new(url));

@@ -1,5 +1,6 @@
 //! Certificate chains: the first certificate to expire on a valid path counts.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use health_checks::http::CertificateCheck;
@@ -62,15 +63,32 @@ impl Party {
     }
 }
 
-/// Runs the check against a server with this chain.
-async fn run(server: &Party, chain: &[&String], tls: &Tls) -> std::sync::Arc<CheckState> {
+/// Runs the check against a server with this chain. If the server is verified, a file with the
+/// chain must get the same verdict.
+async fn run(server: &Party, chain: &[&String], tls: &Tls) -> Arc<CheckState> {
     let identity = Identity {
         certificate: chain.iter().map(|pem| pem.as_str()).collect(),
         key: server.key.clone(),
     };
     let server = nginx::secure(&identity, OK);
     let check = CertificateCheck::new(&format!("localhost:{}", server.port));
-    run_once(check.tls(tls.clone())).await
+    let state = run_once(check.tls(tls.clone())).await;
+
+    if detail(&state, "tls") == "verified" {
+        let file = run_on_file(chain, tls).await;
+        assert_eq!(file.status(), state.status(), "{file:?}");
+        for key in ["not_after", "expires_first"] {
+            assert_eq!(detail(&file, key), detail(&state, key), "{file:?}");
+        }
+    }
+    state
+}
+
+async fn run_on_file(chain: &[&String], tls: &Tls) -> Arc<CheckState> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let pem: String = chain.iter().map(|pem| pem.as_str()).collect();
+    std::fs::write(&file, pem).unwrap();
+    run_once(CertificateCheck::from_file(file.path()).tls(tls.clone())).await
 }
 
 fn trusting(roots: &[&String]) -> Tls {
@@ -252,4 +270,29 @@ async fn a_certificate_that_fails_the_handshake_is_named() {
     let state = run(&server, &[&future], &Tls::not_verified()).await;
     assert_eq!(state.status(), CheckStatus::Unhealthy);
     assert_unhealthy(&state, "is not valid before ");
+}
+
+#[tokio::test]
+async fn in_a_file_each_issuer_counts_in_any_order_and_without_a_trusted_root() {
+    let [server, lower, upper, root] = ["localhost", "Lower", "Upper", "Root"].map(Party::new);
+    let own = server.signed_by(&lower, 60);
+    let lower = lower.signed_by(&upper, 1000);
+    let top = root.signed_by(&root, 1000);
+    let surplus = Party::new("Other").signed_by(&root, -2);
+
+    for (days, status, first) in [
+        (1000, CheckStatus::Healthy, "CN=localhost"),
+        (2, CheckStatus::Unhealthy, "CN=Upper"),
+        (-2, CheckStatus::Unhealthy, "CN=Upper"),
+    ] {
+        let upper = upper.signed_by(&root, days);
+        for chain in [
+            [&own, &lower, &upper, &surplus],
+            [&top, &upper, &lower, &own],
+        ] {
+            let state = run_on_file(&chain, &Tls::default()).await;
+            assert_eq!(state.status(), status, "{state:?}");
+            assert_eq!(detail(&state, "expires_first"), first);
+        }
+    }
 }
