@@ -12,7 +12,8 @@ use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 
 use crate::clock;
-use crate::http_client::{BoxError, Client, ClientOptions, read};
+use crate::files::read_text;
+use crate::http_client::{BoxError, Client, ClientOptions};
 use crate::output::print_error;
 use crate::report::{self, whole_body};
 use crate::target::{ProbeTarget, Transport};
@@ -91,7 +92,9 @@ impl AdminRequest {
                 options.set("name", *name);
                 match (*verb, rest) {
                     ("get" | "history", []) => {}
-                    ("set", [file]) => options.set("document", read(file.as_ref())?),
+                    ("set", [file]) => {
+                        options.set("document", read_text("the document", file.as_ref())?);
+                    }
                     ("rollback", [version]) => {
                         let version = version.parse::<u64>();
                         options.set("version", version.map_err(|_| "VERSION must be a number")?);

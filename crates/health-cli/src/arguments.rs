@@ -1,14 +1,18 @@
 //! Reads the command line.
+//!
+//! No error repeats a value. Any value may be a secret, if only because a quote is missing.
 
+use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
 use health_core::integration::duration::parse_flag;
 use health_core::integration::text::trim;
 use lexopt::prelude::*;
+use serde_json::Number;
 
 use crate::admin::{AdminOptions, AdminRequest};
-use crate::http_client::ClientOptions;
+use crate::http_client::{BoxError, ClientOptions};
 use crate::probe::ProbeOptions;
 use crate::target::ProbeTarget;
 use crate::watch::WatchedNode;
@@ -60,7 +64,7 @@ OPTIONS
 
 TIME is a number of seconds, or has units, such as 500ms, 30m or '1h 30m'.
 
-Exit code 2: the command line is wrong, or a file cannot be read.
+Exit code 2: the command line is wrong, or a file is unreadable or too large.
 ";
 
 #[derive(Debug)]
@@ -73,12 +77,21 @@ pub(crate) enum Command {
     Watch(Vec<WatchedNode>),
 }
 
-pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error> {
-    let mut command = None;
-    let mut operands: Vec<String> = Vec::new();
-    let mut client = ClientOptions::default();
-    let mut admin = AdminOptions::default();
-    let mut wait = None;
+/// The options of all commands.
+#[derive(Default)]
+struct Options {
+    client: ClientOptions,
+    admin: AdminOptions,
+    wait: Option<Duration>,
+}
+
+pub(crate) fn parse(parser: lexopt::Parser) -> Result<Command, String> {
+    parse_arguments(parser).map_err(describe)
+}
+
+fn parse_arguments(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error> {
+    let mut words = Vec::new();
+    let mut options = Options::default();
 
     while let Some(argument) = parser.next()? {
         match argument {
@@ -87,46 +100,106 @@ pub(crate) fn parse(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error
                 let version = concat!("health ", env!("CARGO_PKG_VERSION"), "\n");
                 return Ok(Command::Print(version.to_owned()));
             }
-            Long("token-file") => client.token_file = Some(parser.value()?.into()),
-            Long("header") => client.headers.push(parser.value()?.string()?),
-            Long("ca-file") => client.ca_file = Some(parser.value()?.into()),
-            Long("insecure") => client.insecure = true,
-            Long("timeout") => client.timeout = Some(duration(&mut parser)?),
-            Long("wait") => wait = Some(duration(&mut parser)?),
-            Long("json") => admin.json = true,
-            Long("member") => admin.set("member", trim(&parser.value()?.string()?)),
-            Long("reason") => admin.set("reason", parser.value()?.string()?),
-            Long("for") => admin.set("for_ms", milliseconds(&mut parser)?),
-            Long("force") => admin.set("force", true),
-            Long("expected") => admin.set("expected", parser.value()?.parse::<u64>()?),
-            Long("watch") => admin.set("watch_ms", milliseconds(&mut parser)?),
-            Long("threshold") => {
-                admin.set("threshold", parser.value()?.parse::<serde_json::Number>()?);
+            Long(name) => {
+                let name = name.to_owned();
+                options.set(&name, &mut parser)?;
             }
-            Long("head") => admin.add_heads(&parser.value()?.string()?)?,
-            Value(value) if command.is_none() => command = Some(value.string()?),
-            Value(value) => operands.push(value.string()?),
-            _ => return Err(argument.unexpected()),
+            Value(word) => words.push(word.string()?),
+            Short(_) => return Err(argument.unexpected()),
         }
     }
 
-    let Some(command) = command else {
-        return Err("expected a command".into());
+    let (command, operands) = words.split_first().ok_or("expected a command")?;
+    build_command(command, operands, options)
+}
+
+impl Options {
+    /// Sets the option called `name`, and takes its value from `parser`.
+    fn set(&mut self, name: &str, parser: &mut lexopt::Parser) -> Result<(), lexopt::Error> {
+        let Self {
+            client,
+            admin,
+            wait,
+        } = self;
+        match name {
+            "token-file" => client.token_file = Some(parser.value()?.into()),
+            "header" => client.headers.push(value(name, parser, String::from_str)?),
+            "ca-file" => client.ca_file = Some(parser.value()?.into()),
+            "insecure" => client.insecure = true,
+            "timeout" => client.timeout = Some(value(name, parser, parse_flag)?),
+            "wait" => *wait = Some(value(name, parser, parse_flag)?),
+            "json" => admin.json = true,
+            "member" => admin.set(name, trim(&value(name, parser, String::from_str)?)),
+            "reason" => admin.set(name, value(name, parser, String::from_str)?),
+            "for" => admin.set("for_ms", value(name, parser, milliseconds)?),
+            "force" => admin.set(name, true),
+            "expected" => admin.set(name, value(name, parser, u64::from_str)?),
+            "watch" => admin.set("watch_ms", value(name, parser, milliseconds)?),
+            "threshold" => admin.set(name, value(name, parser, Number::from_str)?),
+            "head" => value(name, parser, |heads| admin.add_heads(heads))?,
+            _ => return Err(Long(name).unexpected()),
+        }
+        Ok(())
+    }
+}
+
+/// Takes the value of the option called `name` from `parser`, and parses it.
+fn value<T, E: Display>(
+    name: &str,
+    parser: &mut lexopt::Parser,
+    parse: impl FnOnce(&str) -> Result<T, E>,
+) -> Result<T, lexopt::Error> {
+    let value = parser.value()?;
+    let Some(text) = value.to_str() else {
+        return Err(format!("the value of --{name} is not UTF-8").into());
     };
-    build_command(&command, &operands, &client, admin, wait)
+    parse(text).map_err(|error| format!("invalid value of --{name}: {error}").into())
+}
+
+fn milliseconds(text: &str) -> Result<u64, BoxError> {
+    match u64::try_from(parse_flag(text)?.as_millis()) {
+        Ok(milliseconds @ 1..) => Ok(milliseconds),
+        _ => Err("the duration is zero or too long".into()),
+    }
+}
+
+/// Describes `error` without the argument that lexopt would quote.
+fn describe(error: lexopt::Error) -> String {
+    use lexopt::Error;
+    match error {
+        Error::MissingValue { .. } | Error::Custom(_) => error.to_string(),
+        Error::UnexpectedOption(ref option) if is_option_name(option) => error.to_string(),
+        Error::UnexpectedOption(_) => {
+            "invalid option; an option and its value must be separate arguments".to_owned()
+        }
+        Error::UnexpectedValue { option, .. } => format!("{option} takes no value"),
+        Error::NonUnicodeValue(_) => "an argument is not UTF-8".to_owned(),
+        Error::UnexpectedArgument(_) | Error::ParsingFailed { .. } => "invalid argument".to_owned(),
+    }
+}
+
+/// Whether `text` may be a misspelt option. A token or a key can begin with hyphens too.
+fn is_option_name(text: &str) -> bool {
+    const MAX_BYTES: usize = 16;
+    let is_short = text.len() == "-x".len();
+    let is_word = text.chars().all(|c| c.is_ascii_lowercase() || c == '-');
+    is_short || is_word && text.len() <= MAX_BYTES
 }
 
 /// Builds `command`, and rejects the operands and options that it does not take.
 fn build_command(
     command: &str,
     operands: &[String],
-    client: &ClientOptions,
-    admin: AdminOptions,
-    wait: Option<Duration>,
+    options: Options,
 ) -> Result<Command, lexopt::Error> {
+    let Options {
+        client,
+        admin,
+        wait,
+    } = options;
     match (command, operands) {
         ("members" | "maintenance" | "step-down" | "config" | "audit", _) if wait.is_none() => {
-            let request = AdminRequest::new(command, operands, admin, client);
+            let request = AdminRequest::new(command, operands, admin, &client);
             request.map(Command::Admin).map_err(lexopt::Error::Custom)
         }
         ("probe" | "watch", _) if admin != AdminOptions::default() => {
@@ -150,15 +223,4 @@ fn build_command(
         // The message omits the word, which may be a URL with credentials.
         _ => Err("unknown command".into()),
     }
-}
-
-fn milliseconds(parser: &mut lexopt::Parser) -> Result<u64, lexopt::Error> {
-    match u64::try_from(duration(parser)?.as_millis()) {
-        Ok(milliseconds @ 1..) => Ok(milliseconds),
-        _ => Err("the duration is zero or too long".into()),
-    }
-}
-
-fn duration(parser: &mut lexopt::Parser) -> Result<Duration, lexopt::Error> {
-    parser.value()?.parse_with(parse_flag)
 }

@@ -1,19 +1,19 @@
 //! Sends requests with the operator's credentials, through the client of `HttpCheck`.
 
 use std::error::Error;
-use std::fmt::Display;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 use std::time::Duration;
-use std::{fs, io};
 
 use health_checks::http::client::{self, BufferedResponse};
 use health_checks::tls::Tls;
 use health_core::integration::HumanDuration;
-use health_core::integration::text::{decode, trim};
+use health_core::integration::text::{BYTE_ORDER_MARK, trim};
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{ClientBuilder, Method, Request, Url};
 
 use crate::clock;
+use crate::files::{read_pem, read_text};
 use crate::target::Transport;
 
 pub(crate) type BoxError = Box<dyn Error + Send + Sync>;
@@ -51,8 +51,8 @@ impl ClientOptions {
     fn tls(&self) -> Result<Tls, String> {
         match (&self.ca_file, self.insecure) {
             (Some(_), true) => Err("--ca-file and --insecure cannot be used together".into()),
-            (Some(file), false) => Tls::with_roots_pem(read_option("--ca-file", file)?)
-                .map_err(|error| format!("{}: {error}", file.display())),
+            (Some(file), false) => Tls::with_roots_pem(read_pem("the file of --ca-file", file)?)
+                .map_err(|error| format!("--ca-file: {error}")),
             (None, false) => Ok(Tls::default()),
             (None, true) => Ok(Tls::not_verified()),
         }
@@ -67,11 +67,9 @@ impl ClientOptions {
             headers.append(name, value);
         }
         if let Some(file) = &self.token_file {
-            let content = read_option("--token-file", file)?;
-            let value = decode(&content)
-                .ok()
-                .and_then(|token| bearer(trim(&token)))
-                .ok_or_else(|| format!("{} must contain one token", file.display()))?;
+            let token = read_text("the file of --token-file", file)?;
+            let value =
+                bearer(trim(&token)).ok_or("the file of --token-file must contain one token")?;
             if headers.insert(AUTHORIZATION, value).is_some() {
                 return Err(
                     "--token-file and an Authorization header cannot be used together".into(),
@@ -102,20 +100,9 @@ fn configure(builder: ClientBuilder, transport: &Transport) -> ClientBuilder {
     }
 }
 
-/// Reads a text file, without its byte order mark.
-pub(crate) fn read(file: &Path) -> Result<String, String> {
-    let failed = |cause: &dyn Display| format!("cannot read {}: {cause}", file.display());
-    let content = fs::read(file).map_err(|error| failed(&error))?;
-    let text = decode(&content).map_err(|_| failed(&"it is not UTF-8"))?;
-    Ok(text.into_owned())
-}
-
-/// Reads the file of `option`. The error omits the path, which may be the secret itself.
-fn read_option(option: &str, file: &Path) -> Result<Vec<u8>, String> {
-    fs::read(file).map_err(|error| format!("cannot read the file of {option}: {error}"))
-}
-
 fn parse_header(text: &str) -> Option<(HeaderName, HeaderValue)> {
+    // `Bearer $(cat token)` has the file's mark in its middle.
+    let text = text.replace(BYTE_ORDER_MARK, "");
     let (name, value) = text.split_once(':')?;
     Some((name.parse().ok()?, sensitive(trim(value))?))
 }

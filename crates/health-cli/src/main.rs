@@ -4,6 +4,7 @@ mod admin;
 mod arguments;
 mod clock;
 mod columns;
+mod files;
 mod grpc;
 mod http_client;
 mod output;

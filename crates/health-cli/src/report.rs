@@ -4,17 +4,22 @@
 //! Objects are parsed one level at a time. A whole tree of `Value`s can take a hundred times the
 //! memory of its text.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::fmt;
 
 use health_checks::http::client::BufferedResponse;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, Deserializer as _, MapAccess, Visitor};
 use serde_json::value::RawValue;
+
+use crate::probe_result::one_line;
 
 /// How deeply checks may be nested.
 const MAX_DEPTH: usize = 16;
 /// The most that the names of all checks may take. Each repeats the names of its parents, so only
 /// nested checks can reach this.
 const MAX_NAME_BYTES: usize = 4 << 20;
+/// A longer name is truncated.
+const MAX_NAME_CHARS: usize = 500;
 
 /// A JSON object whose fields are not parsed yet.
 pub(crate) type Object<'a> = BTreeMap<String, &'a RawValue>;
@@ -35,11 +40,13 @@ pub(crate) struct RemoteReport {
     pub(crate) message: Option<String>,
     /// The message of the maintenance that the node is in.
     pub(crate) maintenance: Option<String>,
+    /// Each has another name.
     pub(crate) checks: Vec<RemoteCheck>,
 }
 
 #[derive(Debug)]
 pub(crate) struct RemoteCheck {
+    /// One printable line.
     pub(crate) name: String,
     pub(crate) status: String,
     pub(crate) message: Option<String>,
@@ -72,7 +79,7 @@ impl Body {
             status,
             message: message(&report),
             maintenance: maintenance.as_ref().and_then(message),
-            checks: checks.checks,
+            checks: worst_of_each_name(checks.checks),
         }))
     }
 }
@@ -113,7 +120,7 @@ impl CheckList {
             let count = self.checks.len();
             self.add_children(&check, Some(&name), depth + 1)?;
             if self.checks.len() == count {
-                self.checks.extend(RemoteCheck::parse(name, &check));
+                self.checks.extend(RemoteCheck::parse(&name, &check));
             }
         }
         Ok(())
@@ -140,28 +147,95 @@ fn children<'a>(parent: &Object<'a>) -> Vec<(String, &'a RawValue)> {
     let Some(checks) = parent.get("checks").or_else(|| parent.get("components")) else {
         return Vec::new();
     };
-    match object(checks.get()) {
-        Some(checks) => checks
+    match serde_json::Deserializer::from_str(checks.get()).deserialize_map(AllFields) {
+        Ok(checks) => checks
             .into_iter()
-            // The IETF draft has a list of measurements for each check.
-            .map(|(name, check)| (name, items(check).first().copied().unwrap_or(check)))
+            .map(|(name, check)| (name, worst_measurement(check)))
             .collect(),
-        None => items(checks)
+        Err(_) => items(checks)
             .into_iter()
             .filter_map(|check| Some((field(&object(check.get())?, "name")?, check)))
             .collect(),
     }
 }
 
+/// Reads the fields of an object, sorted by name. A map would keep only the last of each name.
+struct AllFields;
+
+impl<'a> Visitor<'a> for AllFields {
+    type Value = Vec<(String, &'a RawValue)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut fields = Self::Value::new();
+        while let Some(field) = map.next_entry()? {
+            fields.push(field);
+        }
+        fields.sort_by(|(a, _), (b, _)| a.cmp(b));
+        Ok(fields)
+    }
+}
+
+/// The IETF draft has a list of measurements for each check, and their status is optional. In the
+/// other formats, this returns `check`.
+fn worst_measurement(check: &RawValue) -> &RawValue {
+    let severity = |measurement: &&RawValue| {
+        let status: String = field(&object(measurement.get())?, "status")?;
+        Some(Severity::of(&status))
+    };
+    // Of equal ones, `max_by_key` returns the last.
+    let worst = items(check).into_iter().rev().max_by_key(severity);
+    worst.unwrap_or(check)
+}
+
+/// Keeps the worst check of each name, in the place of the first.
+fn worst_of_each_name(checks: Vec<RemoteCheck>) -> Vec<RemoteCheck> {
+    let mut places = HashMap::new();
+    let mut worst: Vec<RemoteCheck> = Vec::new();
+    for check in checks {
+        let place = *places.entry(check.name.clone()).or_insert(worst.len());
+        match worst.get_mut(place) {
+            None => worst.push(check),
+            Some(kept) if Severity::of(&check.status) > Severity::of(&kept.status) => *kept = check,
+            Some(_) => {}
+        }
+    }
+    worst
+}
+
+/// How bad a status is.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Severity {
+    Healthy,
+    /// Such as `warn`, or a word that is not known.
+    Doubtful,
+    OutOfService,
+    Failing,
+}
+
+impl Severity {
+    fn of(status: &str) -> Self {
+        match status {
+            _ if is_healthy(status) => Self::Healthy,
+            _ if is_failing(status) => Self::Failing,
+            _ if is_out_of_service(status) => Self::OutOfService,
+            _ => Self::Doubtful,
+        }
+    }
+}
+
 impl RemoteCheck {
-    fn parse(name: String, check: &Object<'_>) -> Option<Self> {
+    fn parse(name: &str, check: &Object<'_>) -> Option<Self> {
         let status = field(check, "status")?;
         let details = child(check, "details").unwrap_or_default();
         let message = message(check)
             .or_else(|| message(&child(check, "data")?))
             .or_else(|| message(&details));
         Some(Self {
-            name,
+            name: one_line(name, MAX_NAME_CHARS),
             status,
             message,
             is_lag: details.contains_key("lag"),

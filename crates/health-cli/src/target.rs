@@ -60,7 +60,7 @@ impl FromStr for ProbeTarget {
             ("http" | "https", rest) => {
                 let mut url = parse_url(text)?;
                 // The parser does not distinguish a missing path from `/`.
-                let before_query = rest.split(['?', '#']).next().unwrap_or_default();
+                let before_query = without_query(rest);
                 if url.path() == "/" && !before_query.trim_start_matches('/').contains('/') {
                     url.set_path(DEFAULT_PATH);
                 }
@@ -92,6 +92,11 @@ fn parse_url(text: &str) -> Result<Url, String> {
     Ok(url)
 }
 
+/// Removes the query and the fragment of a target, which may contain secrets.
+pub(crate) fn without_query(text: &str) -> &str {
+    text.split(['?', '#']).next().unwrap_or_default()
+}
+
 /// Omits the query, which may contain secrets.
 impl fmt::Display for ProbeTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -100,7 +105,11 @@ impl fmt::Display for ProbeTarget {
         match &self.transport {
             Transport::Tcp => write!(f, "{scheme}://{}{path}", self.url.authority()),
             #[cfg(unix)]
-            Transport::Unix(socket) => write!(f, "unix:{}:{path}", socket.display()),
+            Transport::Unix(socket) => {
+                // In `unix:SOCKET?QUERY`, the query is taken for a part of the socket's path.
+                let socket = socket.to_string_lossy();
+                write!(f, "unix:{}:{path}", without_query(&socket))
+            }
             Transport::Grpc => {
                 let kind = scheme.replace("http", "grpc");
                 let host = self.url.host_str().unwrap_or_default();
@@ -123,6 +132,7 @@ mod tests {
             ("https://[::1]/ready?token=x", "https://[::1]/ready"),
             ("unix:/run/a.sock", "unix:/run/a.sock:/health"),
             ("unix:a.sock:/ready", "unix:a.sock:/ready"),
+            ("unix:a.sock?token=x", "unix:a.sock:/health"),
             ("grpc:localhost:50051", "grpc:localhost:50051"),
             ("grpcs:a:443", "grpcs:a:443"),
             ("grpcs://a:1/b", "grpcs:a:1/b"),

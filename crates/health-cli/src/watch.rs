@@ -21,7 +21,7 @@ use crate::http_client::Client;
 use crate::output::print;
 use crate::probe_result::ProbeResult;
 use crate::report::{self, Body, is_out_of_service, whole_body};
-use crate::target::{ProbeTarget, Transport};
+use crate::target::{ProbeTarget, Transport, without_query};
 use crate::{clock, grpc};
 use table::{Table, WatchRow};
 
@@ -45,7 +45,7 @@ pub(crate) struct WatchedNode {
 impl WatchedNode {
     pub(crate) fn new(text: &str, client: Client) -> Result<Self, String> {
         let target = text.parse()?;
-        let text = trim(text).split('?').next().unwrap_or_default();
+        let text = without_query(trim(text));
         let label = text.strip_prefix("http://").unwrap_or(text).to_owned();
         Ok(Self {
             label,
@@ -195,10 +195,56 @@ mod tests {
     use super::*;
     use crate::http_client::ClientOptions;
 
+    /// The lines that a report causes below the node's own. Polling it again must cause none.
+    fn lines(checks: &str) -> Vec<String> {
+        let mut response = BufferedResponse::default();
+        response.body = format!(r#"{{"status":"warn","checks":{checks}}}"#).into();
+        let mut table = Table::new(1);
+        let mut poll = || table.update(0, rows("a", &response), clock::now());
+
+        let lines = poll().split_off(1);
+        assert_eq!(poll(), [""; 0], "{checks}");
+        lines
+    }
+
+    #[test]
+    fn the_worst_measurement_and_the_worst_check_of_a_name_count() {
+        for (first, second, worst) in [
+            ("pass", "fail", Some("fail")),
+            ("warn", "fail", Some("fail")),
+            ("pass", "warn", Some("warn")),
+            ("UP", "DOWN", Some("DOWN")),
+            ("UNKNOWN", "OUT_OF_SERVICE", Some("OUT_OF_SERVICE")),
+            ("pass", "pass", None),
+        ] {
+            let expected = Vec::from_iter(worst.map(|worst| format!("a db: {worst}: is {worst}")));
+            for order in [[first, second], [second, first]] {
+                let [x, y] = order.map(|is| format!(r#""status":"{is}","output":"is {is}""#));
+                for checks in [
+                    format!(r#"{{"db":[{{"observedValue":1}},{{{x}}},{{{y}}}]}}"#),
+                    format!(r#"{{"db":{{{x}}},"db":{{{y}}}}}"#),
+                    format!(r#"[{{"name":"db",{x}}},{{"name":"db",{y}}}]"#),
+                    format!(r#"[{{"name":"db",{x}}},{{"name":"db\n",{y}}}]"#),
+                ] {
+                    assert_eq!(lines(&checks), expected, "{checks}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn checks_with_different_names_and_the_rows_of_the_node_stay_apart() {
+        let checks = r#"{"":{"status":"UP"},"maintenance mode":{"status":"UP"},
+            "y":{"status":"DOWN"},"x":{"status":"warn"}}"#;
+        assert_eq!(lines(checks), ["a x: warn", "a y: DOWN"]);
+    }
+
     #[test]
     fn the_label_omits_the_query() {
         let client = ClientOptions::default().build(POLL_INTERVAL).unwrap();
-        let node = WatchedNode::new("http://a:80/health?token=hunter2", client).unwrap();
-        assert_eq!(node.label, "a:80/health");
+        for target in ["http://a:80/b?token=hunter2", "http://a:80/b#token=hunter2"] {
+            let node = WatchedNode::new(target, client.clone()).unwrap();
+            assert_eq!(node.label, "a:80/b");
+        }
     }
 }

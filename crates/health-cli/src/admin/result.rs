@@ -1,5 +1,8 @@
 //! The result of an operator's command.
 
+use std::fmt::Write as _;
+
+use health_core::integration::breaks_line;
 use serde_json::value::RawValue;
 use serde_json::{from_str, to_string_pretty};
 
@@ -30,6 +33,26 @@ impl<'a> CommandResult<'a> {
             Self::Other(value) => to_string_pretty(value),
         };
         // Objects with text keys are always serializable.
-        json.unwrap_or_default()
+        let json = json.unwrap_or_default();
+        // A carriage return alone would let a document overwrite its own line.
+        let lines: Vec<_> = json
+            .split("\r\n")
+            .map(|line| line.replace('\r', "\n"))
+            .collect();
+        escape(&lines.join("\r\n"))
     }
+}
+
+/// Escapes the characters of `json` that could garble a terminal, and keeps its meaning. Line breaks
+/// and tabs occur only between its tokens, and the other such characters only in its strings.
+pub(super) fn escape(json: &str) -> String {
+    let mut escaped = String::new();
+    for c in json.chars() {
+        if breaks_line(c) && !matches!(c, '\n' | '\r' | '\t') {
+            let _ = write!(escaped, "\\u{:04x}", u32::from(c));
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
 }

@@ -1,13 +1,12 @@
 //! Renders a JSON object, or an array of objects, as a table.
 
-use std::fmt::Write as _;
 use std::slice;
 use std::time::Duration;
 
-use health_core::integration::{HumanDuration, breaks_line};
+use health_core::integration::HumanDuration;
 use serde_json::Value;
 
-use super::result::CommandResult;
+use super::result::{CommandResult, escape};
 use crate::columns::align;
 use crate::probe_result::one_line;
 use crate::report::Object;
@@ -69,21 +68,11 @@ fn age(seconds: u64) -> String {
     )
 }
 
-/// Puts `json` on one line, and keeps its meaning. Line breaks and tabs occur only between its
-/// tokens, and other control characters only in its strings, where they can be escaped.
+/// Puts `json` on one line, and keeps its meaning.
 fn json_line(json: &str) -> String {
     let parts = json.split(['\n', '\r', '\t']).map(str::trim_ascii);
     let parts: Vec<_> = parts.filter(|part| !part.is_empty()).collect();
-
-    let mut line = String::new();
-    for c in parts.join(" ").chars() {
-        if breaks_line(c) {
-            let _ = write!(line, "\\u{:04x}", u32::from(c));
-        } else {
-            line.push(c);
-        }
-    }
-    line
+    escape(&parts.join(" "))
 }
 
 fn cell(value: &Value) -> String {

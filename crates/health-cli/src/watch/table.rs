@@ -20,6 +20,8 @@ pub(super) struct WatchRow {
     node: String,
     /// Empty for the node itself.
     name: String,
+    /// A check may have the name of one of the other rows.
+    is_check: bool,
     pub(super) status: String,
     message: String,
     /// Whether the row is shown even if it has not changed recently.
@@ -33,6 +35,7 @@ impl WatchRow {
         Self {
             node: node.to_owned(),
             name: String::new(),
+            is_check: false,
             status: one_line(status, MAX_CHARS),
             message: one_line(message, MAX_CHARS),
             is_shown: true,
@@ -43,7 +46,8 @@ impl WatchRow {
     pub(super) fn for_check(node: &str, check: &RemoteCheck) -> Self {
         let message = check.message.as_deref().unwrap_or_default();
         Self {
-            name: one_line(&check.name, MAX_CHARS),
+            name: check.name.clone(),
+            is_check: true,
             is_shown: check.is_lag || !check.is_healthy(),
             ..Self::for_node(node, &check.status, message)
         }
@@ -63,6 +67,11 @@ impl WatchRow {
             is_shown: message.is_some(),
             ..Self::for_node(node, status, message.unwrap_or_default())
         }
+    }
+
+    /// Identifies the row among those of its node.
+    fn key(&self) -> (bool, String) {
+        (self.is_check, self.name.clone())
     }
 
     fn is_highlighted(&self, now: Instant) -> bool {
@@ -110,10 +119,10 @@ impl Table {
         let Some(node) = self.0.get_mut(node) else {
             return Vec::new();
         };
-        let before: HashMap<_, _> = node.iter().map(|row| (&row.name, row)).collect();
+        let before: HashMap<_, _> = node.iter().map(|row| (row.key(), row)).collect();
         let mut changes = Vec::new();
         for row in &mut rows {
-            let before = before.get(&row.name);
+            let before = before.get(&row.key());
             let is_change = before.is_some_and(|before| before.status != row.status);
             row.changed = if is_change {
                 Some(now)

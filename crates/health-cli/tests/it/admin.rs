@@ -13,6 +13,7 @@ use health_http::admin::{AdminError, AdminServer};
 use health_postgres::PostgresStore;
 use health_testkit::authority::Authority;
 use health_testkit::harness::until;
+use health_testkit::input::marked;
 use health_testkit::log::Log;
 use health_testkit::server::{Server, free_port};
 use health_testkit::{postgres, raw};
@@ -622,6 +623,48 @@ async fn a_document_comes_back_as_it_was_set() {
 
     node.write("document", &nested(128));
     node.expect("admin", "config set URL any document", 1, "recursion limit");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn json_output_escapes_what_could_garble_a_terminal() {
+    let (node, cluster) = single().await;
+    let registered = cluster.register_config("word", |_: &Vec<String>| Ok(()));
+    registered.await.unwrap();
+    let word = "é\u{9b}2J\u{202e}\u{7f}";
+    node.write("document", &format!("[\r\n\t\"{word}\",\r\"b\"]"));
+    node.expect("admin", "config set URL word document", 0, "");
+
+    for line in ["config get URL word", "config history URL word"] {
+        let escaped = "[\r\n\t\"é\\u009b2J\\u202e\\u007f\",\n\"b\"]";
+        node.expect("viewer", &format!("{line} --json"), 0, escaped);
+    }
+    let document = field(&node, "config get URL word", "document");
+    assert_eq!(document, serde_json::json!([word, "b"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_limit_and_the_hash_of_a_document_are_those_of_its_text_in_utf8() {
+    let (node, cluster) = single().await;
+    let registered = cluster.register_config("word", |_: &String| Ok(()));
+    registered.await.unwrap();
+    let file = node.directory.path().join("document");
+    let largest = format!("\"{}\"", "a".repeat((64 << 10) - 2));
+
+    node.write("document", &largest);
+    let hash = Command::new("sha256sum").arg(&file).output().unwrap();
+    let hash = String::from_utf8_lossy(&hash.stdout[..64]).into_owned();
+    let [utf8, utf16, _] = marked(&largest);
+    for content in [utf8, utf16] {
+        fs::write(&file, content).unwrap();
+        node.expect("admin", "config set URL word document", 0, "");
+    }
+    // Each command has two entries.
+    let log = node.expect("viewer", "audit show URL", 0, "");
+    let lines = log.lines().filter(|line| line.contains(&hash));
+    assert_eq!(lines.count(), 4, "{log}");
+
+    node.write("document", &(largest + "\n"));
+    node.expect("admin", "config set URL word document", 2, "64 KiB");
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Tokens, headers and the verification of certificates.
 
+use std::ffi::OsStr;
 use std::io::Write as _;
+use std::os::unix::ffi::OsStrExt as _;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -271,6 +273,78 @@ async fn targets_and_files_are_read_as_people_save_them() {
     std::fs::write(&token_file, format!("\u{feff}{TOKEN}0")).unwrap();
     let [target, ..] = &targets;
     assert_eq!(probe(&[target, &token, &ca]).0, 1);
+
+    let header = format!("--header=Authorization: Bearer \u{feff}{TOKEN}\r");
+    assert_eq!(probe(&[target, &header, &ca]).0, 0);
+}
+
+/// Runs the command with the arguments in `line`, which `|` separates. Returns its usage error.
+fn refusal(line: &[u8]) -> String {
+    let arguments = line.split(|byte| *byte == b'|').map(OsStr::from_bytes);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_health"));
+    let output = command.args(arguments).output().unwrap();
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+fn an_error_names_the_option_but_never_its_value() {
+    let options = "header token-file ca-file insecure timeout wait json member reason for force \
+        expected watch threshold head";
+    for option in options.split(' ') {
+        // A shell drops the zero bytes of UTF-16, and keeps its mark.
+        let mut values = vec![&b"Authorization: Bearer \xff\xfehunter2\r"[..]];
+        if !["member", "reason"].contains(&option) {
+            values.push(b"hunter2");
+        }
+        for value in values {
+            let start = format!("probe|http://localhost:1/|--{option}=");
+            let error = refusal(&[start.as_bytes(), value].concat());
+            assert!(error.contains(&format!("--{option}")), "{error}");
+            assert!(!error.contains("hunter2"), "{error}");
+        }
+    }
+}
+
+#[test]
+fn an_error_names_a_misspelt_option_but_no_other_argument() {
+    for line in [
+        &b"\xff\xfehunter2"[..],
+        b"probe|\xff\xfehttp://localhost:1/?token=hunter2",
+        b"probe|http://localhost:1/|--header Authorization: Bearer hunter2",
+        b"probe|http://localhost:1/|--header|Authorization:|Bearer|--hunter2",
+        b"probe|http://localhost:1/|-----BEGIN PRIVATE KEY-----hunter2",
+        br#"config|set|http://localhost:1/|limits|{"password": "hunter2"}"#,
+    ] {
+        let error = refusal(line);
+        assert!(!error.contains("hunter2"), "{error}");
+    }
+
+    for (line, option) in [
+        ("probe|--token=hunter2", "'--token'"),
+        ("-Hhunter2", "'-H'"),
+    ] {
+        let error = refusal(line.as_bytes());
+        assert!(
+            error.contains(option) && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_file_beyond_its_limit_is_refused_before_any_request() {
+    let (large, _) = file_option("", &" ".repeat(6_000_000));
+    for file in [large.to_str().unwrap(), "/dev/zero"] {
+        for (line, limit) in [
+            ("probe|http://localhost:1/|--token-file", "64 KiB"),
+            ("probe|http://localhost:1/|--ca-file", "4 MiB"),
+            ("config|set|http://localhost:1/|limits", "64 KiB"),
+        ] {
+            let error = refusal(format!("{line}|{file}").as_bytes());
+            assert!(error.contains(&format!("larger than {limit}")), "{error}");
+        }
+    }
 }
 
 #[test]
