@@ -9,9 +9,13 @@ const SHOWN: usize = 40;
 /// About three thousand years, in seconds. Later times are probably in another unit.
 const MOST_TIME: f64 = 1e11;
 
-/// The indices of the required columns.
+/// The columns of the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Columns([usize; 3]);
+pub(crate) struct Columns {
+    /// The indices of the required columns.
+    places: [usize; 3],
+    count: usize,
+}
 
 /// A row.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,6 +47,16 @@ pub(crate) enum TraceError {
     /// The row is too short.
     #[error("there is no {0}: the row has too few fields")]
     Short(&'static str),
+    /// The row has more fields than the header.
+    #[error(
+        "the row has {found} fields, but the header has {expected}; write numbers without commas, and quote text that has one"
+    )]
+    Wide {
+        /// The number of fields in the row.
+        found: usize,
+        /// The number of fields in the header.
+        expected: usize,
+    },
     /// Not a time.
     #[error("t_secs {0:?} is not a finite number")]
     Time(String),
@@ -78,13 +92,18 @@ impl Columns {
                 return Err(TraceError::Twice(column));
             }
         }
-        Ok(Self(places))
+        Ok(Self {
+            places,
+            count: names.len(),
+        })
     }
 
     /// Reads a row, unless it was too long.
     pub(crate) fn row(&self, record: Option<&ByteRecord>) -> Result<Row, TraceError> {
         let record = record.ok_or(TraceError::TooLong)?;
-        let Self([time, leader, applied]) = *self;
+        self.check_width(record)?;
+
+        let [time, leader, applied] = self.places;
         let [time_column, leader_column, applied_column] = COLUMNS;
         let time_text = text_field(record, time, time_column)?;
         let number: Option<f64> = time_text.parse().ok();
@@ -99,6 +118,22 @@ impl Columns {
             leader: position_field(record, leader, leader_column)?,
             applied: position_field(record, applied, applied_column)?,
             time_text,
+        })
+    }
+
+    /// Refuses a row with too many fields: a decimal comma, for example, shifts the later ones.
+    ///
+    /// Trailing commas are harmless after a required column, because its value would be in the
+    /// field that they leave empty.
+    fn check_width(&self, record: &ByteRecord) -> Result<(), TraceError> {
+        let is_last_required = self.places.contains(&(self.count - 1));
+        let mut surplus = record.iter().skip(self.count);
+        if surplus.all(|field| is_last_required && field.trim_ascii().is_empty()) {
+            return Ok(());
+        }
+        Err(TraceError::Wide {
+            found: record.len(),
+            expected: self.count,
         })
     }
 }
@@ -230,8 +265,30 @@ mod tests {
     }
 
     #[test]
+    fn a_row_is_refused_if_a_comma_may_have_shifted_its_fields() {
+        for (further_columns, row, is_read) in [
+            ("", "0,5,100,90", false),
+            ("", "0,5,100,,90", false),
+            ("", "0,100,90,", true),
+            ("", "0,100,90, ,", true),
+            (",note", "0,5,100,90,", false),
+            (",note", "0,100,90,a,b", false),
+            (",note", "0,100,90,a", true),
+            (",note", "0,100,90", true),
+        ] {
+            let split = |line: &str| line.split(',').collect::<ByteRecord>();
+            let header = split(&(COLUMNS.join(",") + further_columns));
+            let read = Columns::of(Some(&header)).unwrap().row(Some(&split(row)));
+            match read {
+                Ok(row) => assert!(is_read && row.applied == 90, "{row:?}"),
+                Err(error) => assert!(!is_read && matches!(error, TraceError::Wide { .. })),
+            }
+        }
+    }
+
+    #[test]
     fn a_bad_row_says_what_is_bad() {
-        let columns = Columns([0, 1, 2]);
+        let columns = Columns::of(Some(&record(&COLUMNS))).unwrap();
         for (fields, word) in [
             (vec!["1", "2"], "applied_pos"),
             (vec![""], "t_secs"),

@@ -122,7 +122,7 @@ fn traces_of_other_programs_are_read() {
         ("no last line end", plain.trim_end().to_owned()),
         (
             "quoted, further columns, another order",
-            "note,\"applied_pos\",t_secs,leader_pos\n\"a, \"\"b\"\"\nc\",100,0,\"100\"\n,150,10,200,more,fields\n".to_owned(),
+            "note,\"applied_pos\",t_secs,leader_pos\n\"a, \"\"b\"\"\nc\",100,0,\"100\"\n,150,10,200\n".to_owned(),
         ),
         ("fractions", "t_secs,leader_pos,applied_pos\n0,100.9,100.1\n10,200.0,150.5\n".to_owned()),
         ("spaces and blank lines", "t_secs , leader_pos, applied_pos\n\n 0, 100 ,100\n\n10,200,150\n\n".to_owned()),
@@ -160,6 +160,7 @@ fn an_invalid_row_ends_the_replay_after_the_rows_before_it() {
         ("nan,30,30", "t_secs"),
         ("inf,30,30", "t_secs"),
         ("2,30", "too few fields"),
+        ("2,5,30,30", "4 fields, but the header has 3"),
         ("1,30,30", "out of order"),
         ("0.5,30,30", "out of order"),
         ("-7,30,30", "out of order"),
@@ -186,6 +187,7 @@ fn an_invalid_row_ends_the_replay_after_the_rows_before_it() {
     }
 
     // With all line endings, and with empty lines.
+    let noted = head.replace("applied_pos", "applied_pos,note");
     for (text, line) in [
         ("2,x,30\n".replace('\n', "\r\n"), 4),
         ("\n\n2,x,30\n".to_owned(), 6),
@@ -193,7 +195,7 @@ fn an_invalid_row_ends_the_replay_after_the_rows_before_it() {
         ("\r\n2,20,20,\"a\r\nb\"\r\n3,x,30".to_owned(), 7),
         ("9999999999999,30,30\n".to_owned(), 4),
     ] {
-        let (code, complaint, _) = bad(&[], format!("{head}{text}").as_bytes());
+        let (code, complaint, _) = bad(&[], format!("{noted}{text}").as_bytes());
         assert_eq!(code, 1, "{text:?}");
         let line = format!("line {line}: ");
         assert!(complaint.contains(&line), "{text:?}: {complaint}");
@@ -226,7 +228,7 @@ fn an_unclosed_quote_affects_only_its_own_row() {
 #[test]
 fn an_endless_line_is_skipped() {
     let long = "x".repeat(10_000_000);
-    let text = format!("t_secs,leader_pos,applied_pos\n0,1,1,{long}\n{long}\n2,3,3\n");
+    let text = format!("t_secs,leader_pos,applied_pos,note\n0,1,1,{long}\n{long}\n2,3,3\n");
     let (code, complaint, rows) = bad(&["--skip-bad"], text.as_bytes());
     assert_eq!((code, rows.len()), (0, 2), "{complaint}");
     assert!(complaint.len() < 500 && complaint.contains("line 3: "));
