@@ -35,7 +35,7 @@ enum Replica {
 
 #[tokio::main]
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
-    let flags = Demo::parse();
+    let flags: Demo = health_examples::parse_flags();
     match flags.replica {
         Some(Replica::Node(node)) => Ok(node::run(node).await?.exit_process()),
         #[cfg(unix)]

@@ -18,7 +18,7 @@ struct Command {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let command = Command::parse();
+    let command: Command = health_examples::parse_flags();
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .init();

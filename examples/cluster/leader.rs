@@ -19,8 +19,8 @@ use health_sqlite::SqliteStore;
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
     let period = std::env::args().nth(1).unwrap_or("1s".into());
-    let period = duration::parse_flag(&period)
-        .map_err(|error| format!("invalid period `{period}`: {error}"))?;
+    let period =
+        duration::parse_flag(&period).map_err(|error| format!("invalid period: {error}"))?;
     // The default node id is the host name, which these replicas share.
     let id = format!("replica-{}", std::process::id());
     let health = Health::builder().node_id(id).build();

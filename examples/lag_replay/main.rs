@@ -13,7 +13,7 @@ use std::time::Duration;
 use clap::Parser;
 use csv::WriterBuilder;
 use encoding_rs_io::DecodeReaderBytes;
-use health_examples::{USAGE, fail, positive_duration};
+use health_examples::{USAGE, fail, parse_flags, positive_duration};
 use thiserror::Error;
 
 use records::Records;
@@ -62,7 +62,7 @@ impl Horizon {
 const FORMATS: &str = "\
 The input is CSV with a header. It needs the columns `t_secs` (increasing
 seconds), `leader_pos` and `applied_pos` (positions; fractions are truncated).
-Other columns are ignored.
+Other columns are ignored. A row with more fields than the header is invalid.
 
 The output is CSV, with one row for each row of the input:
 
@@ -90,7 +90,7 @@ Example:
 const NAMED: u64 = 10;
 
 fn main() -> ExitCode {
-    let flags = Flags::parse();
+    let flags: Flags = parse_flags();
     if io::stdin().is_terminal() {
         complain(&"waiting for a trace on standard input, which is a terminal (see --help)");
     }

@@ -48,7 +48,7 @@ pub(crate) fn parse(text: &str) -> Result<CheckFlag, String> {
     }
     // If the name is missing and the URL's query has an `=`, the start of the URL would be taken
     // for the name, and errors would show it.
-    if name.is_empty() || name.contains("://") || target.is_empty() {
+    if name.is_empty() || name.contains("://") || name.contains('@') || target.is_empty() {
         return Err(INVALID.to_owned());
     }
     Ok(CheckFlag {

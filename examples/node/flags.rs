@@ -4,11 +4,10 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::error::{ContextKind, ContextValue};
 use clap::{Parser, ValueEnum, value_parser};
 use health_core::integration::text::decode;
 use health_examples::shutdown_flags::ShutdownFlags;
-use health_examples::{duration, positive_duration};
+use health_examples::{duration, positive_duration, read_file};
 use health_http::Token;
 
 use crate::check_flag::{self, CheckFlag};
@@ -97,25 +96,9 @@ pub(crate) enum Log {
 }
 
 fn token(path: &str) -> Result<Token, Box<dyn Error + Send + Sync>> {
-    let file = std::fs::read(path)?;
+    let file = read_file(path.as_ref())?;
     let text = decode(&file).map_err(|_| "the file is not UTF-8")?;
     Ok(Token::new(&text)?)
-}
-
-/// Parses the command line, or exits. An error omits a value that may be a secret.
-pub(crate) fn parse() -> Flags {
-    Flags::try_parse().unwrap_or_else(|mut error| {
-        let flag = error.get(ContextKind::InvalidArg).map(ToString::to_string);
-        if flag
-            .is_some_and(|flag| flag.starts_with("--check ") || flag.starts_with("--token-file "))
-        {
-            error.insert(
-                ContextKind::InvalidValue,
-                ContextValue::String("***".into()),
-            );
-        }
-        error.exit()
-    })
 }
 
 const EXAMPLES: &str = "\

@@ -14,7 +14,7 @@ use std::error::Error;
 use std::process::ExitCode;
 
 use health_core::Health;
-use health_examples::{USAGE, fail, print};
+use health_examples::{USAGE, fail, parse_flags, print};
 use health_http::server::{Address, BindError, ServerHandle};
 use health_http::{HealthServer, HealthServiceBuilder};
 use health_lag::LagMonitor;
@@ -26,7 +26,7 @@ use flags::{Flags, Log};
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> ExitCode {
-    let flags = flags::parse();
+    let flags: Flags = parse_flags();
     logging::install(flags.log);
     match run(&flags).await {
         Ok(report) => {

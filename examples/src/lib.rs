@@ -1,6 +1,7 @@
-//! Flags and output of the `node` and `lag_replay` programs.
+//! Flags and output of the `node`, `cluster_node` and `lag_replay` programs.
 #![allow(clippy::missing_errors_doc, reason = "the crate is not published")]
 
+mod arguments;
 pub mod shutdown_flags;
 
 use std::error::Error;
@@ -9,6 +10,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
+pub use arguments::{parse_flags, read_file};
 pub use health_core::integration::duration::parse_flag as duration;
 
 // Only `node` uses these. They cannot be dev-dependencies, because those cannot be optional.

@@ -9,6 +9,7 @@
 
 mod actix;
 mod alertmanager_recipe;
+mod arguments;
 mod batches_recipe;
 mod checks_guide;
 mod cluster;
