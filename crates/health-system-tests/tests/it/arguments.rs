@@ -2,15 +2,18 @@
 
 use std::process::Command;
 
-use crate::process::{Directory, binary};
+use crate::process::binary;
 
 /// Runs a program with the arguments in `line`, which `|` separates. Returns its error.
 fn refusal(line: &str) -> String {
-    let directory = Directory::new("arguments");
+    let directory = tempfile::tempdir().unwrap();
     let mut words = line.split('|');
     let mut command = Command::new(binary(words.next().unwrap()));
-    let output = command.args(words).current_dir(directory.path("")).output();
-    let output = output.unwrap();
+    let output = command
+        .args(words)
+        .current_dir(&directory)
+        .output()
+        .unwrap();
     assert!(!output.status.success(), "{line}");
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
