@@ -43,8 +43,8 @@ impl<'a> CommandResult<'a> {
     }
 }
 
-/// Escapes the characters of `json` that could garble a terminal, and keeps its meaning. Line breaks
-/// and tabs occur only between its tokens, and the other such characters only in its strings.
+/// Escapes the characters of `json` that could garble a terminal, and keeps its meaning. Line
+/// breaks and tabs occur only between its tokens, and the others only in its strings.
 pub(super) fn escape(json: &str) -> String {
     let mut escaped = String::new();
     for c in json.chars() {
