@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, copy, sink};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::{timeout, timeout_at};
 use tokio_rustls::rustls::client::ResolvesClientCert;
@@ -61,16 +61,7 @@ async fn complete(session: &mut ClientConnection, stream: &mut TcpStream) -> io:
     let mut stream = BufReader::new(stream);
     while session.is_handshaking() {
         send(session, stream.get_mut()).await?;
-
-        let length = session.read_tls(&mut stream.fill_buf().await?)?;
-        stream.consume(length);
-        if length == 0 {
-            return Err(io::Error::new(
-                io::ErrorKind::UnexpectedEof,
-                "tls handshake eof",
-            ));
-        }
-        session.process_new_packets().map_err(io::Error::other)?;
+        receive(session, &mut stream).await?;
     }
     Ok(())
 }
@@ -84,14 +75,33 @@ async fn close(
 ) -> io::Result<()> {
     if let Some(message) = last_message {
         session.writer().write_all(message)?;
-    }
-    session.send_close_notify();
-    send(session, stream).await?;
+        send(session, stream).await?;
 
-    // Closing a socket with unread data resets the connection, and the server may lose the message.
-    if last_message.is_some() {
-        copy(stream, &mut sink()).await?;
+        // Waits for the reply. A server may discard a message that arrives with `close_notify`.
+        let mut stream = BufReader::new(&mut *stream);
+        while session.wants_read() {
+            receive(session, &mut stream).await?;
+        }
     }
+
+    session.send_close_notify();
+    send(session, stream).await
+}
+
+/// Waits for data, and passes it to rustls.
+async fn receive(
+    session: &mut ClientConnection,
+    stream: &mut BufReader<&mut TcpStream>,
+) -> io::Result<()> {
+    let length = session.read_tls(&mut stream.fill_buf().await?)?;
+    stream.consume(length);
+    if length == 0 {
+        return Err(io::Error::new(
+            io::ErrorKind::UnexpectedEof,
+            "tls handshake eof",
+        ));
+    }
+    session.process_new_packets().map_err(io::Error::other)?;
     Ok(())
 }
 

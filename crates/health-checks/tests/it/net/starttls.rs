@@ -73,7 +73,13 @@ fn serve_smtp(identity: &Identity, reply: &'static str) -> (u16, mpsc::Receiver<
         let _ = stream.write_all(reply.as_bytes());
         commands += &if reply.starts_with("220") {
             let session = ServerConnection::new(config.clone()).unwrap();
-            read_line(StreamOwned::new(session, stream))
+            let mut stream = StreamOwned::new(session, stream);
+            let command = read_line(&mut stream);
+            // Like aiosmtpd, this server ignores a command that arrives with `close_notify`.
+            let state = stream.conn.process_new_packets();
+            let is_open = state.is_ok_and(|state| !state.peer_has_closed());
+            let _ = stream.write_all(b"221 Bye\r\n");
+            if is_open { command } else { String::new() }
         } else {
             read_line(stream)
         };
