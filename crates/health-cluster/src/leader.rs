@@ -16,3 +16,5 @@ pub(crate) mod schedule;
 pub(crate) mod stability;
 pub(crate) mod supervisor;
 pub(crate) mod turns;
+#[cfg(feature = "jiff")]
+pub(crate) mod zone;

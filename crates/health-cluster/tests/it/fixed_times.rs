@@ -1,9 +1,12 @@
 //! A job with a time of day runs once a day at that time.
 
+#[cfg(feature = "jiff")]
+mod local;
+
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use health_cluster::{Cluster, Job, JobError, MemoryStore};
+use health_cluster::{Cluster, Job, JobBuilder, JobError, MemoryStore};
 use health_core::Health;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -40,6 +43,18 @@ impl Fleet {
 
     /// Adds a member whose job is due at `hour` of each day, or else a day after its last round.
     async fn join(&self, name: &'static str, hour: Option<u32>) -> Health {
+        self.join_with(name, |job| match hour {
+            Some(hour) => {
+                let offset = (self.time_of_day + HOUR * hour).as_secs() % DAY.as_secs();
+                job.at(Duration::from_secs(offset))
+            }
+            None => job,
+        })
+        .await
+    }
+
+    /// Adds a member whose daily job gets its time from `at`.
+    async fn join_with(&self, name: &'static str, at: impl Fn(JobBuilder) -> JobBuilder) -> Health {
         let health = node(name);
         // Long timings make days cheap.
         let builder = Cluster::builder(&health).lease(MINUTE * 20);
@@ -49,7 +64,7 @@ impl Fleet {
         let begin = self.begin;
         let starts = self.starts.clone();
         let failures = self.failures.clone();
-        let mut job = Job::every("invoices", DAY, move |_| {
+        let job = Job::every("invoices", DAY, move |_| {
             // The wall clock keeps running while the test does.
             let minutes = (begin.elapsed() + MINUTE / 2).as_secs() / 60;
             let start = format!("{name}@{}:{:02}", minutes / 60, minutes % 60);
@@ -60,12 +75,8 @@ impl Fleet {
             *failures -= u32::from(fails);
             async move { if fails { Err("locked".into()) } else { Ok(()) } }
         });
-        if let Some(hour) = hour {
-            let offset = (self.time_of_day + HOUR * hour).as_secs() % DAY.as_secs();
-            job = job.at(Duration::from_secs(offset));
-        }
 
-        cluster.spawn_job(job.timeout(HOUR)).unwrap();
+        cluster.spawn_job(at(job).timeout(HOUR)).unwrap();
         sleep(Duration::from_secs(1)).await;
         health
     }
