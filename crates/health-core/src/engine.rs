@@ -11,7 +11,8 @@
 //! 2. [`entry`] applies the thresholds. The check counts with the resulting status, or as unknown
 //!    once its result is too old.
 //! 3. [`Engine::recompute`] computes the verdict of each probe. Readiness fails if a critical check
-//!    counts as unhealthy or unknown. Other checks can only degrade it.
+//!    counts as unhealthy or unknown. Other checks can only degrade it. This walks all checks, so
+//!    [`Engine::change_check`] skips it for a result that changes nothing that a verdict reads.
 //! 4. The driver publishes the verdicts, together with the time at which the first result expires.
 //!    Until then, probes read them without the lock. A later probe makes the engine compute them
 //!    again, so a dead scheduler cannot keep a node healthy.
@@ -23,6 +24,7 @@ mod entry;
 mod flap_filter;
 mod groups;
 mod judge;
+mod key_index;
 mod lifecycle;
 mod members;
 mod messages;
@@ -48,21 +50,24 @@ use entry::Entry;
 pub(crate) use entry::Key;
 use groups::GroupEntry;
 use judge::{Excluded, group_override, judge};
+use key_index::KeyIndex;
 use node::Node;
 pub(crate) use runs::NextStep;
 
 /// Each step changes `checks`, `groups` or `node`. It then calls
 /// [`update_check`](Self::update_check) for the checks that it has changed, and
-/// [`recompute`](Self::recompute), which derives the rest.
+/// [`recompute`](Self::recompute), which derives the rest. Results and heartbeats do so through
+/// [`change_check`](Self::change_check).
 #[derive(Debug)]
 pub(crate) struct Engine {
     /// The checks and reporters, sorted by name.
     checks: Vec<Entry>,
+    keys: KeyIndex,
     groups: Vec<GroupEntry>,
     node: Node,
 
     verdicts: Arc<Verdicts>,
-    /// When [`catch_up`](Self::catch_up) has something to do next.
+    /// [`catch_up`](Self::catch_up) has nothing to do before this moment.
     next_due: Moment,
     /// The last report, until something changes.
     report: Option<Arc<Report>>,
@@ -87,6 +92,7 @@ impl Engine {
         Self {
             verdicts: Arc::new(judge_all(&[], &[], &node, Moment(0))),
             checks: Vec::new(),
+            keys: KeyIndex::default(),
             groups: Vec::new(),
             node,
             next_due: Moment::NEVER,
@@ -106,6 +112,9 @@ impl Engine {
     /// Carries out what is due. The driver calls this before each other step.
     pub(crate) fn catch_up(&mut self, now: Now) {
         if self.next_due <= now.mono {
+            self.postpone_deadlines();
+        }
+        if self.next_due <= now.mono {
             // Timeouts come first. Otherwise a late call would announce a check that hangs as
             // unknown, and liveness as recovered.
             let timed_out = self.time_out_overdue_runs(now);
@@ -117,9 +126,46 @@ impl Engine {
         }
     }
 
-    /// When [`catch_up`](Self::catch_up) has something to do next.
+    /// When to call [`catch_up`](Self::catch_up) next.
     pub(crate) fn next_due(&self) -> Moment {
         self.next_due
+    }
+
+    /// Follows the deadlines that results and heartbeats have moved without a
+    /// [`recompute`](Self::recompute).
+    fn postpone_deadlines(&mut self) {
+        // The verdicts already reflect the deadlines before this one.
+        let old = self.verdicts.valid_until;
+        let ahead = deadlines(&self.checks, &self.node).filter(|at| old <= *at);
+        let new = ahead.min().unwrap_or(Moment::NEVER);
+        if new != old {
+            Arc::make_mut(&mut self.verdicts).valid_until = new;
+        }
+        self.update_next_due();
+    }
+
+    /// Applies a result or a heartbeat to a check. Recomputes the verdicts only if they may change.
+    fn change_check(&mut self, index: usize, now: Now, change: impl FnOnce(&mut Entry)) {
+        let Some(entry) = self.checks.get_mut(index) else {
+            return;
+        };
+        let standing = entry.standing();
+        let score = entry.score();
+        change(entry);
+        self.update_entry(index, now);
+        self.report = None;
+
+        let is_scored = |group: &GroupEntry| group.uses_score_of(index);
+        let is_steady = self.checks.get(index).is_some_and(|entry| {
+            let keeps_score = entry.score().total_cmp(&score).is_eq();
+            entry.standing() == standing
+                && entry.expires() >= self.verdicts.valid_until
+                && (keeps_score || !self.groups.iter().any(is_scored))
+        });
+        if !is_steady {
+            self.outdate_groups(index);
+            self.recompute(now);
+        }
     }
 
     /// Judges the groups, the lifecycle and the probes. Each depends on the one before.
@@ -135,7 +181,10 @@ impl Engine {
         self.update_verdicts(now);
         self.tell_probes(now);
         self.report = None;
+        self.update_next_due();
+    }
 
+    fn update_next_due(&mut self) {
         let runs = self.checks.iter().map(|check| check.schedule.overdue_at());
         let next_due = self.verdicts.valid_until.min(self.next_summary());
         self.next_due = runs.fold(next_due, Moment::min);
@@ -153,6 +202,10 @@ impl Engine {
     /// Updates a check, and marks its groups as outdated.
     fn update_check(&mut self, index: usize, now: Now) {
         self.update_entry(index, now);
+        self.outdate_groups(index);
+    }
+
+    fn outdate_groups(&mut self, index: usize) {
         for group in &mut self.groups {
             group.check_updated(index);
         }
@@ -226,19 +279,21 @@ fn judge_all(checks: &[Entry], groups: &[GroupEntry], node: &Node, now: Moment) 
         let verdict = overriding.as_ref().unwrap_or(&entry.verdict);
         (Arc::clone(&entry.group.name), verdict.clone())
     });
-    let deadlines = checks
-        .iter()
-        .map(Entry::expires)
-        .chain([node.shutdown_deadline]);
     Verdicts {
         lifecycle: node.lifecycle,
         probes,
         groups: group_verdicts.collect(),
-        valid_until: deadlines
+        valid_until: deadlines(checks, node)
             .filter(|at| now < *at)
             .min()
             .unwrap_or(Moment::NEVER),
     }
+}
+
+/// The moments at which a verdict may change without an event.
+fn deadlines(checks: &[Entry], node: &Node) -> impl Iterator<Item = Moment> {
+    let expiries = checks.iter().map(Entry::expires);
+    expiries.chain([node.shutdown_deadline])
 }
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ impl Verdict {
 }
 
 /// The verdicts of all probes and groups. The engine replaces them as a whole after each change.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Verdicts {
     pub(crate) lifecycle: Lifecycle,
     /// In the order of [`Probe`].

@@ -53,6 +53,7 @@ pub(crate) const CLEAN_BUILD: Figure =
 pub(crate) const BINARY: Figure = figure("probes and shutdown: added size, stripped", 2.0, "MiB");
 pub(crate) const MEMORY: Figure = figure("probes and shutdown: added memory", 2.0, "MiB");
 pub(crate) const IDLE: Figure = figure("idle, 100 checks every 10 s: CPU", 0.05, "% of a core");
+pub(crate) const STEADY: Figure = figure("ten times as many steady checks: CPU", 15.0, "×");
 pub(crate) const READY: Figure = figure("/ready ÷ guarded hyper, instructions", 1.5, "×");
 pub(crate) const REQUEST: Figure = figure(
     "a request through `serve` ÷ plain axum, instructions",

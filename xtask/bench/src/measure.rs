@@ -19,6 +19,7 @@ mod peers;
 mod ready;
 mod request;
 mod sigterm;
+mod steady;
 mod throttle;
 mod traffic;
 
@@ -35,6 +36,7 @@ pub(crate) const ALL: &[Measurement] = &[
     ("costs", "clean_clone", clean_clone::run),
     ("costs", "binary", binary::run),
     ("costs", "idle", idle::run),
+    ("costs", "steady", steady::run),
     ("costs", "ready", ready::run),
     ("costs", "request", request::run),
     ("costs", "failure", failure::run),

@@ -124,6 +124,19 @@ pub(super) enum Counts {
     As(Status),
 }
 
+/// Everything about a check that a result can change and that verdicts or the log read, apart from
+/// its score and its deadline.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Standing {
+    validity: Validity,
+    counts: Counts,
+    status: CheckStatus,
+    cause: Cause,
+    is_awaited: bool,
+    /// The reason, if a verdict may quote it.
+    reason: Option<String>,
+}
+
 impl Entry {
     pub(super) fn new(key: Key, spec: Spec, reporter: bool, slot: u64, since: SystemTime) -> Self {
         let spec = Arc::new(spec);
@@ -185,6 +198,21 @@ impl Entry {
             (Validity::Valid, Some(status)) => Counts::As(status),
             (Validity::MissedHeartbeat, _) => Counts::As(Status::Unhealthy),
             _ => Counts::AsUnknown,
+        }
+    }
+
+    pub(super) fn standing(&self) -> Standing {
+        let is_awaited = self.is_awaited();
+        let is_critical = |probe| self.state.impact_for(probe) == Some(Impact::Critical);
+        let fails_probe =
+            self.is_failing() && (is_critical(Probe::Ready) || is_critical(Probe::Live));
+        Standing {
+            validity: self.validity,
+            counts: self.counts(),
+            status: self.state.status,
+            cause: self.state.cause,
+            is_awaited,
+            reason: (is_awaited || fails_probe).then(|| self.state.reason().into_owned()),
         }
     }
 

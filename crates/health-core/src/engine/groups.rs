@@ -1,12 +1,12 @@
 //! Adds groups, keeps their verdicts current, and shows the status of a critical group as a check.
 //!
-//! A group knows the positions of its members, and is judged again whenever one of them is updated.
-//! A result therefore costs only as much as the groups of its own check.
+//! A group knows the positions of its members, and is judged again only when one of them changes.
 
 use std::mem;
 use std::sync::Arc;
 
 use crate::error::Error;
+use crate::model::aggregation::Aggregation;
 use crate::model::group::{Group, Members};
 use crate::model::moment::Now;
 use crate::model::report::Report;
@@ -41,6 +41,12 @@ impl GroupEntry {
     pub(super) fn members<'a>(&self, checks: &'a [Entry]) -> GroupMembers<'a> {
         let members = self.indices.iter().filter_map(|index| checks.get(*index));
         GroupMembers::new(members, self.group.effective_aggregation())
+    }
+
+    /// Whether the verdict depends on the score of the check at `index`.
+    pub(super) fn uses_score_of(&self, index: usize) -> bool {
+        matches!(self.group.aggregation, Aggregation::Score { .. })
+            && self.indices.binary_search(&index).is_ok()
     }
 
     /// Follows the insertion of a check at `index`.
@@ -159,11 +165,10 @@ impl Engine {
         let (status, message) = members.judge(&Excluded::new());
         entry.verdict = Verdict::from_status(status, Arc::clone(&message));
 
-        let Some(key) = entry.check else {
+        let Some(index) = entry.check.and_then(|key| self.keys.get(key)) else {
             return;
         };
-        let mut checks = self.checks.iter().enumerate();
-        let Some((index, check)) = checks.find(|(_, check)| check.key == key) else {
+        let Some(check) = self.checks.get(index) else {
             return;
         };
         let cause = members.cause();

@@ -46,7 +46,7 @@ impl Engine {
         if self.node.lifecycle == Lifecycle::Stopped {
             return NextStep::Exit;
         }
-        let Some(entry) = self.checks.iter_mut().find(|entry| entry.key == key) else {
+        let Some((_, entry)) = self.by_key(key) else {
             return NextStep::Exit;
         };
         let schedule = &mut entry.schedule;
@@ -57,8 +57,9 @@ impl Engine {
             return NextStep::Wait(schedule.starts_at);
         }
         let deadline = schedule.begin_run(&entry.spec, now.mono);
-        let woke_sweeper = schedule.overdue_at() < self.next_due;
-        self.next_due = self.next_due.min(schedule.overdue_at());
+        let overdue_at = schedule.overdue_at();
+        let woke_sweeper = overdue_at < self.next_due;
+        self.next_due = self.next_due.min(overdue_at);
         NextStep::Run {
             deadline,
             woke_sweeper,
@@ -138,10 +139,10 @@ impl Engine {
         ending: Option<CheckStatus>,
         now: Now,
     ) {
-        if let Some((index, entry)) = self.by_key(key) {
-            entry.record(result, latency, ending, now);
-            self.update_check(index, now);
-            self.recompute(now);
+        if let Some(index) = self.keys.get(key) {
+            self.change_check(index, now, |entry| {
+                entry.record(result, latency, ending, now)
+            });
             self.announce_result(index, now);
         }
     }
@@ -183,11 +184,9 @@ impl Engine {
             return self.report(key, healthy, None, now);
         }
         let is_timely = entry.is_valid();
-        entry.renew(now.mono);
         // A timely heartbeat changes nothing that a report shows.
         let report = self.report.take().filter(|_| is_timely);
-        self.update_check(index, now);
-        self.recompute(now);
+        self.change_check(index, now, |entry| entry.renew(now.mono));
         self.report = report;
     }
 
@@ -203,7 +202,8 @@ impl Engine {
     /// Requests a run, which starts as soon as no other one is in progress. `None` for a reporter,
     /// which never runs.
     pub(crate) fn run_now(&mut self, name: &str) -> Result<Option<NextResult>, Error> {
-        let Some(entry) = self.checks.iter_mut().find(|entry| entry.name() == name) else {
+        let index = self.find(name)?;
+        let Some(entry) = self.checks.get_mut(index) else {
             return Err(Error::UnknownCheck(name.to_owned()));
         };
         if entry.is_reporter() {

@@ -1,6 +1,7 @@
 //! Tests single decisions of the engine, step by step. The simulator tests its invariants.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use super::effect::Effect;
@@ -830,4 +831,87 @@ fn the_verdicts_of_a_stopping_node_hold_until_its_deadline_and_then_liveness_fai
         assert_eq!(engine.verdict(Probe::Live).passing, passing);
         assert_eq!(engine.verdicts().valid_until, valid_until);
     }
+}
+
+impl Engine {
+    /// Runs a check once. Returns whether its result has made the engine walk all checks.
+    fn walks_for(&mut self, name: &str, status: Status, message: &'static str) -> bool {
+        let key = self.entry(name).unwrap().key;
+        self.run_now(name).unwrap();
+        assert!(self.starts_run(key, at(0)));
+
+        let before = Arc::clone(self.verdicts());
+        let result = Sanitized::trusted(status, Cause::Reported, message);
+        self.finish(key, result, at(0));
+        !Arc::ptr_eq(&before, self.verdicts())
+    }
+}
+
+#[test]
+fn only_a_result_that_a_verdict_reads_walks_the_checks() {
+    let tolerant = spec("a", |spec| spec.thresholds.down = 3);
+    for (spec, first, second, message, walks) in [
+        (critical("a"), Healthy, Healthy, "new", false),
+        (critical("a"), Degraded, Degraded, "new", false),
+        (critical("a"), Unhealthy, Unhealthy, "old", false),
+        (Spec::new("a"), Unhealthy, Unhealthy, "new", false),
+        (tolerant, Healthy, Unhealthy, "new", false),
+        (Spec::new("a"), Healthy, Degraded, "old", true),
+        (critical("a"), Unhealthy, Unhealthy, "new", true),
+        (live("a"), Unhealthy, Unhealthy, "new", true),
+    ] {
+        let mut engine = started();
+        engine.add_check(spec);
+        assert!(engine.walks_for("a", first, "old"));
+        engine.node_report(at(0));
+
+        let case = format!("{first}, then {second}: {message}");
+        assert_eq!(engine.walks_for("a", second, message), walks, "{case}");
+        assert_eq!(engine.node_report(at(0)).checks[0].message(), message);
+    }
+}
+
+#[test]
+fn a_changed_score_walks_the_checks_only_for_a_group_that_uses_it() {
+    for (aggregation, walks) in [(Aggregation::All, false), (Aggregation::score(), true)] {
+        let mut engine = started();
+        engine.add_check(Spec::new("a"));
+        let group = Group::listed("pool", ["a"]).aggregation(aggregation);
+        engine.add_group(group, at(0)).unwrap();
+        engine.walks_for("a", Unhealthy, "");
+        engine.walks_for("a", Healthy, "");
+
+        assert_eq!(engine.walks_for("a", Healthy, ""), walks);
+    }
+}
+
+#[test]
+fn a_timely_heartbeat_skips_the_walk_and_still_moves_the_expiry() {
+    let mut engine = started();
+    let key = engine.add_reporter(spec("a", |spec| spec.max_age = Some(secs(3))), Healthy);
+    let verdicts = Arc::clone(engine.verdicts());
+    let report = engine.node_report(at(0));
+
+    engine.beat(key, at(2));
+    assert!(Arc::ptr_eq(&verdicts, engine.verdicts()));
+
+    engine.sweep_until(at(4));
+    assert_eq!(engine.verdicts().valid_until, at(5).mono);
+    assert!(Arc::ptr_eq(&report, &engine.node_report(at(4))));
+
+    engine.sweep_until(at(5));
+    assert_eq!(engine.verdict(Probe::Health).status, NodeStatus::Degraded);
+}
+
+#[test]
+fn the_deadline_of_a_run_that_has_ended_recomputes_nothing() {
+    let mut engine = started();
+    engine.add_check(Spec::new("a"));
+    engine.walks_for("a", Healthy, "");
+    engine.walks_for("a", Healthy, "");
+    let verdicts = Arc::clone(engine.verdicts());
+
+    engine.sweep_until(at(10));
+    assert!(Arc::ptr_eq(&verdicts, engine.verdicts()));
+    assert_eq!(engine.next_due(), verdicts.valid_until);
 }

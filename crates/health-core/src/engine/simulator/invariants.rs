@@ -1,8 +1,10 @@
 //! What must hold after each step of a schedule.
 //!
 //! The oracle works from the schedule's model of the checks, and shares no code with `judge` or the
-//! aggregations.
+//! aggregations. The model has no messages, so those are compared with a new walk over all checks.
 
+use crate::engine::judge::Excluded;
+use crate::engine::judge_all;
 use crate::model::aggregation::Aggregation;
 use crate::model::group::Members;
 use crate::model::status::{Impact, Lifecycle, NodeStatus, Probe, Status};
@@ -36,6 +38,21 @@ impl Schedule {
             assert_eq!(state.runs, model.results.len() as u64, "{state:?}");
         }
         self.check_verdicts();
+        self.check_skipped_walks();
+    }
+
+    /// A result that has skipped the walk leaves no outdated message and no missed deadline.
+    fn check_skipped_walks(&self) {
+        let engine = &self.engine;
+        let walked = judge_all(&engine.checks, &engine.groups, &engine.node, self.now);
+        assert_eq!(self.verdicts.probes, walked.probes);
+        assert!(self.verdicts.valid_until <= walked.valid_until);
+        assert!(engine.next_due() <= walked.valid_until.min(engine.next_summary()));
+
+        for entry in engine.groups.iter().filter(|_| engine.is_started()) {
+            let (_, message) = entry.members(&engine.checks).judge(&Excluded::new());
+            assert_eq!(entry.verdict.message, message);
+        }
     }
 
     /// Compares the answers of probes and groups with the results of the checks.

@@ -254,7 +254,8 @@ impl Schedule {
     fn finish(&mut self, index: usize) {
         let Task { name, key, .. } = self.tasks[index];
         let status = self.status();
-        let next = self.step(|engine, now| engine.finish(key, result(status), now));
+        let result = self.result(status);
+        let next = self.step(|engine, now| engine.finish(key, result, now));
 
         let task = &mut self.tasks[index];
         let counts = task.run.take().is_some_and(|run| !run.abandoned);
@@ -383,12 +384,13 @@ impl Schedule {
             _ => None,
         };
         let status = self.status();
+        let result = self.result(status);
 
         self.step(|engine, now| {
             if is_beat {
                 engine.beat(key, now);
             } else {
-                engine.report(key, result(status), ending, now);
+                engine.report(key, result, ending, now);
             }
         });
 
@@ -473,6 +475,11 @@ impl Schedule {
         pick(&mut self.random, &statuses)
     }
 
+    fn result(&mut self, status: Status) -> Sanitized {
+        let message = pick(&mut self.random, &["", "", "refused"]);
+        Sanitized::trusted(status, Cause::Reported, message)
+    }
+
     fn spec(&mut self) -> (&'static str, Spec) {
         let random = &mut self.random;
         let unit = self.unit;
@@ -506,10 +513,6 @@ impl Schedule {
         }
         (name, spec)
     }
-}
-
-fn result(status: Status) -> Sanitized {
-    Sanitized::trusted(status, Cause::Reported, "")
 }
 
 fn pick<T: Copy>(random: &mut Rng, options: &[T]) -> T {
