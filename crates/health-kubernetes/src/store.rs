@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_cluster::keys::{self, ClusterName};
 use health_cluster::{Record, Records, Store, StoreError, Timings, Version};
+use health_core::integration::text::trim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{
@@ -61,11 +62,11 @@ impl KubernetesStore {
     /// labels if it consists of lowercase letters and digits, with single hyphens between them. Any
     /// other name is simplified, and followed by a hash.
     ///
-    /// White space around the name is removed, unless the namespace already has records under the
-    /// name with that white space.
+    /// White space and a byte order mark around the name are removed, unless the namespace already
+    /// has records under the untrimmed name.
     pub fn new(client: Client, cluster: impl Into<String>) -> Self {
         Self {
-            namespace: client.default_namespace().trim().to_owned(),
+            namespace: trim(client.default_namespace()).to_owned(),
             client,
             cluster: ClusterName::new(cluster),
         }
@@ -73,9 +74,9 @@ impl KubernetesStore {
 
     /// Sets the namespace of the objects. The default is the client's, which in a pod is the pod's
     /// namespace. A separate namespace keeps the store's Role away from the objects of other
-    /// programs. White space around it is ignored.
+    /// programs. White space and a byte order mark around it are ignored.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
-        namespace.into().trim().clone_into(&mut self.namespace);
+        trim(&namespace.into()).clone_into(&mut self.namespace);
         self
     }
 

@@ -115,8 +115,8 @@ enum FileState {
 }
 
 impl SqliteCheck {
-    /// Creates a check of the database in the file at `path`. White space around the path is
-    /// ignored, unless the untrimmed path can be opened.
+    /// Creates a check of the database in the file at `path`. White space and a byte order mark
+    /// around the path are ignored, unless the untrimmed path can be opened.
     ///
     /// Registration fails if `path` is empty or `:memory:`, for which SQLite would create a new
     /// database in each run.

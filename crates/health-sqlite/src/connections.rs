@@ -17,7 +17,7 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, Error, Executor, SqliteConnection};
 
 use crate::error::needs_new_connection;
-use crate::path::trim;
+use crate::path::{trim, untrimmed};
 
 /// SQLite keeps its schema and pages until a counter in the file's header changes. Damage or a
 /// restore can leave the counters as they are.
@@ -132,11 +132,12 @@ impl ReadOptions {
 
 /// Only SQLite may open the file: the close of any other descriptor is never postponed.
 async fn connect(path: &Path, mode: Mode) -> Result<SqliteConnection, Error> {
-    let trimmed = trim(path);
-    match connect_options(path, mode).connect().await {
-        Err(_) if trimmed != path => connect_options(trimmed, mode).connect().await,
-        connected => connected,
+    for path in untrimmed(path) {
+        if let Ok(connection) = connect_options(path, mode).connect().await {
+            return Ok(connection);
+        }
     }
+    connect_options(trim(path), mode).connect().await
 }
 
 fn connect_options(path: &Path, mode: Mode) -> SqliteConnectOptions {

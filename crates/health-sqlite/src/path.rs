@@ -1,11 +1,18 @@
-//! Removes the white space around the path of a database file.
+//! Removes the white space and the byte order marks around the path of a database file. A path that
+//! is not UTF-8 stays as it is.
 
 use std::path::Path;
 
-/// Returns `path` without the white space around it. A path that is not UTF-8 stays as it is.
-///
-/// Callers prefer a file at the untrimmed path, because SQLite creates one there for a program that
-/// does not trim it.
+use health_core::integration::text;
+
 pub(crate) fn trim(path: &Path) -> &Path {
-    path.to_str().map_or(path, |text| Path::new(text.trim()))
+    path.to_str()
+        .map_or(path, |path| Path::new(text::trim(path)))
+}
+
+/// The paths to try before the trimmed one, because SQLite creates its file there for a program
+/// that trims less.
+pub(crate) fn untrimmed(path: &Path) -> Vec<&Path> {
+    let paths = path.to_str().map(text::untrimmed).unwrap_or_default();
+    paths.into_iter().map(Path::new).collect()
 }

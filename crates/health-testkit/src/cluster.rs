@@ -52,14 +52,14 @@ pub async fn conforms(open: impl AsyncFn(&'static str) -> SharedStore) {
     dropped_calls_block_nothing(&*store, &*other).await;
 }
 
-/// Tests that the white space around a cluster's name is ignored, unless the store has records
-/// under the untrimmed name.
+/// Tests that white space and a byte order mark around a cluster's name are ignored, unless the
+/// store has records under the untrimmed name.
 ///
 /// The store must hold the `job/mail` record of a cluster named `"stored\n"`, with the value `old`.
 pub async fn trims_names<S: Store>(open: impl AsyncFn(&'static str) -> S) {
     let padded = open(" new\r\n").await;
     padded.put("job/mail", None, b"new").await.unwrap();
-    for name in ["new", "new\n", " new\r\n"] {
+    for name in ["new", "new\n", " new\r\n", "\u{feff}new", "\u{feff}new\r\n"] {
         let found = value(&open(name).await, "job/mail").await;
         assert_eq!(found.as_deref(), Some(&b"new"[..]), "{name:?}");
     }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use thiserror::Error;
 
+use super::text::trim;
+
 #[cfg(feature = "deserialize")]
 pub use visitor::deserialize;
 
@@ -26,7 +28,7 @@ crate::error::debug_as_sentence!(DurationError);
 ///
 /// The text has no unit, an unknown one, or `M`.
 pub fn parse(text: &str) -> Result<Duration, DurationError> {
-    match humantime::parse_duration(text) {
+    match humantime::parse_duration(trim(text)) {
         Ok(_) if text.contains('M') => Err(DurationError::CapitalM),
         parsed => parsed.map_err(|_| DurationError::Invalid),
     }
@@ -38,7 +40,7 @@ pub fn parse(text: &str) -> Result<Duration, DurationError> {
 ///
 /// The number is negative or too large, or [`parse`] refuses the text.
 pub fn parse_flag(text: &str) -> Result<Duration, DurationError> {
-    match text.trim().parse() {
+    match trim(text).parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).map_err(|_| DurationError::Invalid),
         Err(_) => parse(text),
     }
@@ -121,6 +123,8 @@ mod tests {
             ("1month", Ok(2_630_016), Ok(2_630_016)),
             ("30", Err(Invalid), Ok(30)),
             ("30\r\n", Err(Invalid), Ok(30)),
+            ("\u{feff}30\n", Err(Invalid), Ok(30)),
+            ("\u{feff}30m\n", Ok(1800), Ok(1800)),
             ("30M", Err(CapitalM), Err(CapitalM)),
             ("1h 30 M", Err(CapitalM), Err(CapitalM)),
             ("30MS", Err(Invalid), Err(Invalid)),

@@ -11,6 +11,15 @@ pub fn trim(value: &str) -> &str {
     value.trim_matches(|c: char| c.is_whitespace() || c == BYTE_ORDER_MARK)
 }
 
+/// The other names under which `value` may have stored data, in the order in which to look for it:
+/// as it is given, and without its white space. None of them equals its [`trim`].
+pub fn untrimmed(value: &str) -> Vec<&str> {
+    let mut names = vec![value, value.trim()];
+    names.dedup();
+    names.retain(|name| *name != trim(value));
+    names
+}
+
 /// Decodes a file as UTF-8, or as the UTF-16 that its byte order mark announces, and removes that
 /// mark.
 ///
@@ -36,6 +45,18 @@ mod tests {
             ("\u{feff}\n", ""),
         ] {
             assert_eq!(trim(value), expected);
+        }
+    }
+
+    #[test]
+    fn stored_data_is_sought_under_the_given_name_first() {
+        for (value, expected) in [
+            ("a", &[][..]),
+            ("a\n", &["a\n"]),
+            ("\u{feff}a", &["\u{feff}a"]),
+            ("\u{feff}a\n", &["\u{feff}a\n", "\u{feff}a"]),
+        ] {
+            assert_eq!(untrimmed(value), expected);
         }
     }
 

@@ -319,7 +319,11 @@ async fn white_space_around_the_path_is_ignored_unless_that_file_exists() {
     let path = directory.path().join("shop.db");
     database(&path).await.close().await.unwrap();
     let untrimmed = format!("{}\n", path.display());
-    for path in [&untrimmed, &format!(" {untrimmed}")] {
+    for path in [
+        &untrimmed,
+        &format!(" {untrimmed}"),
+        &format!("\u{feff}{untrimmed}"),
+    ] {
         assert_state(&*result(SqliteCheck::new(path)).await, true, "is readable");
     }
 
@@ -328,7 +332,7 @@ async fn white_space_around_the_path_is_ignored_unless_that_file_exists() {
     let state = result(SqliteCheck::new(untrimmed)).await;
     assert_state(&state, false, "not a database");
 
-    for path in ["\n", ":memory:\n"] {
+    for path in ["\n", ":memory:\n", "\u{feff}:memory:"] {
         assert!(SqliteCheck::new(path).validate().is_err(), "{path:?}");
     }
 }

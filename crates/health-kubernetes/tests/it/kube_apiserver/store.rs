@@ -96,7 +96,7 @@ metadata:
     let namespace = Namespace::new("trimmed", &[LEASES]).await;
     create(&namespace.admin, STORED).await;
 
-    cluster::trims_names(async |name| namespace.store(name).namespace(" trimmed\n")).await;
+    cluster::trims_names(async |name| namespace.store(name).namespace("\u{feff} trimmed\n")).await;
 }
 
 #[track_caller]
