@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use crate::NAME;
 use crate::error::{is_busy, is_missing_table, is_permanent, sqlite_error};
 use crate::file_system::{file_id, network_file_system};
-use crate::path::trim;
+use crate::path::{trim, untrimmed};
 
 /// How long a call waits for the lock of another member.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -28,11 +28,9 @@ const DURABLE_LOG: &str = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL"
 const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS health_cluster (\
     cluster TEXT NOT NULL, key TEXT NOT NULL, version INTEGER NOT NULL, value BLOB NOT NULL, \
     PRIMARY KEY (cluster, key))";
-/// A table of another program, unless the file has our table. SQLite and Litestream add their
-/// tables to any database. One statement, because another member may create our table meanwhile.
-const FOREIGN_TABLE: &str = "SELECT name FROM sqlite_master \
-    WHERE type = 'table' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '_litestream_*' \
-    AND NOT EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'health_cluster' COLLATE NOCASE)";
+/// Our table, and those of other programs. SQLite and Litestream add their tables to any database.
+const TABLES: &str = "SELECT name FROM sqlite_master \
+    WHERE type = 'table' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '_litestream_*'";
 const HAS_RECORDS: &str = "SELECT EXISTS (SELECT 1 FROM health_cluster WHERE cluster = ?1)";
 const WRITE_NOTHING: &str = "DELETE FROM health_cluster WHERE false";
 
@@ -53,7 +51,8 @@ const DELETE: &str = "DELETE FROM health_cluster \
 /// processes on one machine.
 ///
 /// - The store needs a separate file, because its writes would fail the service's transactions. It
-///   refuses to create its table in a file that has other tables, except those of Litestream.
+///   refuses to create its table in a file that has other tables, except those of Litestream. If
+///   another table appears later, the store keeps working, and the `cluster` check is degraded.
 /// - The store has two dedicated connections, with one thread each. It creates its `health_cluster`
 ///   table whenever that is missing.
 /// - The file must be on a **local disk**. SQLite [cannot coordinate processes] on a network file
@@ -94,8 +93,8 @@ impl SqliteStore {
     ///
     /// `cluster` is the name of the cluster. Services that share a file need different names.
     ///
-    /// White space around the path is ignored, unless a file exists at the untrimmed path.
-    /// White space around the name is ignored, unless the untrimmed name has records.
+    /// White space and a byte order mark around the path or the name are ignored, unless the
+    /// untrimmed path has a file, or the untrimmed name has records.
     ///
     /// # Errors
     ///
@@ -107,7 +106,7 @@ impl SqliteStore {
         cluster: impl Into<String>,
     ) -> Result<Self, StoreError> {
         let path = locate(path.into()).await.map_err(refused)?;
-        let mut reader = connect(&path).await?;
+        let reader = Mutex::new(connect(&path).await?);
         let mut writer = connect(&path).await?;
         // SQLite silently opens a read-only file, and the connection then stays read-only.
         if let Err(error) = raw_sql(WRITE_NOTHING).execute(&mut writer).await
@@ -117,9 +116,9 @@ impl SqliteStore {
         }
 
         let name = ClusterName::new(cluster);
-        let cluster = name.resolve(|name| has_records(&mut reader, name)).await?;
+        let cluster = name.resolve(|name| has_records(&reader, name)).await?;
         Ok(Self {
-            reader: Mutex::new(reader),
+            reader,
             writer: Mutex::new(writer),
             cluster: cluster.to_owned(),
             file_id: file_id(&path).map_err(file_lost)?,
@@ -176,7 +175,8 @@ impl SqliteStore {
 /// Returns the path of the file to use, which must be on a local disk.
 async fn locate(path: PathBuf) -> Result<PathBuf, ServerError> {
     let found = tokio::task::spawn_blocking(move || {
-        let path = if path.exists() { &path } else { trim(&path) };
+        let existing = untrimmed(&path).into_iter().find(|path| path.exists());
+        let path = existing.unwrap_or_else(|| trim(&path));
         Ok((path.to_owned(), network_file_system(path)?))
     });
     match found
@@ -192,9 +192,24 @@ async fn locate(path: PathBuf) -> Result<PathBuf, ServerError> {
     }
 }
 
-async fn has_records(connection: &mut SqliteConnection, cluster: &str) -> Result<bool, StoreError> {
+async fn has_records(reader: &Mutex<SqliteConnection>, cluster: &str) -> Result<bool, StoreError> {
+    let reader = &mut *reader.lock().await;
     let query = query_scalar(HAS_RECORDS).bind(cluster);
-    query.fetch_one(connection).await.map_err(store_error)
+    query.fetch_one(reader).await.map_err(store_error)
+}
+
+/// The names of the [tables](TABLES) in the file.
+async fn tables(connection: &mut SqliteConnection) -> Result<Vec<String>, Error> {
+    query_scalar(TABLES).fetch_all(connection).await
+}
+
+fn is_our_table(name: &str) -> bool {
+    name.eq_ignore_ascii_case("health_cluster")
+}
+
+fn needs_separate_file(table: &str) -> StoreError {
+    let observed = "needs a separate file for a cluster, but this one has another table";
+    refused(failure(observed, table))
 }
 
 fn file_lost(cause: impl Display) -> StoreError {
@@ -222,11 +237,7 @@ async fn set_up(connection: &mut SqliteConnection) -> Result<(), StoreError> {
     loop {
         match try_set_up(connection).await {
             Ok(None) => return Ok(()),
-            Ok(Some(table)) => {
-                let observed =
-                    "needs a separate file for a cluster, but this one has another table";
-                return Err(refused(failure(observed, table)));
-            }
+            Ok(Some(table)) => return Err(needs_separate_file(&table)),
             // SQLite does not wait for the lock that it needs to begin the write-ahead log.
             Err(error) if is_busy(&error) && health_connection::now() < deadline => {
                 sleep(Duration::from_millis(10)).await;
@@ -238,9 +249,9 @@ async fn set_up(connection: &mut SqliteConnection) -> Result<(), StoreError> {
 
 /// Returns the name of a table of another program, if that has prevented the setup.
 async fn try_set_up(connection: &mut SqliteConnection) -> Result<Option<String>, Error> {
-    let foreign_table = query_scalar(FOREIGN_TABLE).fetch_optional(&mut *connection);
-    if let Some(table) = foreign_table.await? {
-        return Ok(Some(table));
+    let mut tables = tables(connection).await?;
+    if !tables.is_empty() && !tables.iter().any(|name| is_our_table(name)) {
+        return Ok(Some(tables.remove(0)));
     }
 
     raw_sql(DURABLE_LOG).execute(&mut *connection).await?;
@@ -273,6 +284,15 @@ impl Store for SqliteStore {
         let delete = self.run(&self.writer, DELETE, key, Some(expected), &[]);
         delete.await?.remove(key).ok_or(StoreError::Conflict)?;
         Ok(())
+    }
+
+    /// Warns of the tables of another program. The service's file has none before its migrations,
+    /// so `open` cannot refuse it.
+    async fn reclaim_space(&self, _is_leader: bool) -> Result<Option<String>, StoreError> {
+        let reader = &mut *self.reader.lock().await;
+        let tables = tables(reader).await.map_err(store_error)?;
+        let foreign = tables.iter().find(|name| !is_our_table(name));
+        Ok(foreign.map(|table| needs_separate_file(table).to_string()))
     }
 }
 

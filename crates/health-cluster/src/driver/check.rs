@@ -92,8 +92,10 @@ impl<'a> ClusterCheck<'a> {
     ) -> (Outcome, Vec<&'static str>) {
         let mut failures = state.store_failure.iter().chain(&self.failure);
         if let Some(failure) = failures.find(|failure| failure.reported_from <= now) {
-            let outcome =
-                Outcome::unhealthy(format!("the store is unavailable: {}", failure.message));
+            let mut problems = vec![format!("the store is unavailable: {}", failure.message)];
+            // The store's warning may name the cause.
+            problems.extend(state.space_warning.clone());
+            let outcome = Outcome::unhealthy(problems.join("; "));
             return (outcome.with_error(failure.error.clone()), Vec::new());
         }
 
@@ -102,6 +104,7 @@ impl<'a> ClusterCheck<'a> {
         let mut problems: Vec<_> = faults
             .map(|fault| format!("this member {} ({})", fault.message, fault.check))
             .collect();
+        problems.extend(state.space_warning.clone());
 
         // A lost lease is waited out for one period, and members that defer to others wait up to
         // three more.
@@ -113,7 +116,6 @@ impl<'a> ClusterCheck<'a> {
 
         problems.extend(state.stability.problem(now));
         problems.extend(job_problems);
-        problems.extend(state.space_warning.clone());
         if let Some(refusal) = &state.delete_refusal {
             problems.push(format!(
                 "cannot delete the records of former members: {refusal}"

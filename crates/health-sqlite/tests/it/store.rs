@@ -5,10 +5,13 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_cluster::{Store, StoreError};
+use health_cluster::{Cluster, Store, StoreError};
+use health_core::{CheckStatus, Health};
 use health_sqlite::SqliteStore;
 use health_testkit::cluster;
-use health_testkit::harness::{alone, alone_with_mounts, block_on, descriptors, run_command};
+use health_testkit::harness::{
+    alone, alone_with_mounts, block_on, descriptors, eventually, run_command,
+};
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{ConnectOptions, Connection, raw_sql};
 use tempfile::TempDir;
@@ -272,6 +275,91 @@ async fn an_existing_store_opens_beside_any_table_until_it_is_dropped() {
 
     execute(&path, "DROP TABLE health_cluster").await;
     assert_needs_a_separate_file(&store.get("leader").await.unwrap_err());
+}
+
+#[tokio::test]
+async fn only_a_table_of_another_program_is_a_warning() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("cluster.db");
+    let store = SqliteStore::open(&path, "shop").await.unwrap();
+
+    for (schema, warns) in [
+        (LITESTREAM, false),
+        ("ANALYZE", false),
+        ("CREATE TABLE orders (id)", true),
+        ("DROP TABLE orders", false),
+    ] {
+        execute(&path, schema).await;
+        let warning = store.reclaim_space(false).await.unwrap();
+        assert_eq!(warning.is_some(), warns, "{schema}: {warning:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_cluster_check_names_a_file_that_the_service_has_migrated_since() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("shop.db");
+    let store = SqliteStore::open(&path, "shop").await.unwrap();
+    let health = Health::new();
+    health.start().unwrap();
+    let member = Cluster::builder(&health).interval(Duration::from_millis(50));
+    let member = member.lease(Duration::from_secs(1));
+    member.join(store).await.unwrap();
+    let reports = async |status, problem| {
+        eventually("the check names the cause", || {
+            let check = health.check_state("cluster").unwrap();
+            let parts = [problem, "needs a separate file"];
+            let is_named = parts.iter().all(|part| check.message().contains(part));
+            (check.status() != status || !is_named).then_some(check)
+        })
+        .await;
+    };
+
+    execute(&path, "CREATE TABLE orders (id)").await;
+    reports(CheckStatus::Degraded, "another table: orders").await;
+
+    // A long write of the service blocks the lease.
+    let options = SqliteConnectOptions::new().filename(&path);
+    let mut service = options.connect().await.unwrap();
+    let _lock = service.begin_with("BEGIN IMMEDIATE").await.unwrap();
+    reports(CheckStatus::Unhealthy, "the store is unavailable").await;
+}
+
+#[tokio::test]
+async fn a_name_with_a_byte_order_mark_keeps_its_records() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("cluster.db");
+    SqliteStore::open(&path, "shop").await.unwrap();
+    let stored = "INSERT INTO health_cluster VALUES ('shop', 'job/mail', 1, x'01'), \
+        (char(0xfeff) || 'shop', 'job/mail', 1, x'02'), \
+        (char(0xfeff) || 'shop' || char(10), 'job/mail', 1, x'03')";
+    execute(&path, stored).await;
+
+    for (name, value) in [
+        ("shop\u{feff}", 1),
+        ("\u{feff}shop\r\n", 2),
+        ("\u{feff}shop\n", 3),
+    ] {
+        let store = SqliteStore::open(&path, name).await.unwrap();
+        let record = store.get("job/mail").await.unwrap().unwrap();
+        assert_eq!(record.value, [value], "{name:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_byte_order_mark_around_the_path_is_ignored_unless_that_file_exists() {
+    let directory = TempDir::new().unwrap();
+    let path = directory.path().join("cluster.db");
+    let open = async |path: &str| SqliteStore::open(path, "shop").await.unwrap();
+    let path = path.to_str().unwrap();
+
+    cluster::add_to_count(&open(&format!("\u{feff}{path}\r\n")).await, 1).await;
+    assert_eq!(cluster::read_count(&open(path).await).await, 1);
+
+    let marked = format!("{path}\u{feff}");
+    execute(Path::new(&marked), "VACUUM").await;
+    cluster::add_to_count(&open(&format!("{marked}\n")).await, 2).await;
+    assert_eq!(cluster::read_count(&open(&marked).await).await, 2);
 }
 
 #[tokio::test]
