@@ -107,7 +107,7 @@ impl AdminServer {
     ///
     /// The file is read for each request, so a change applies immediately. A line that becomes
     /// malformed grants no access, and neither does a file that becomes unreadable. Both log a
-    /// warning.
+    /// warning. So does a file that grants nothing because it is empty, or is a pipe or a device.
     pub fn new(health: &Health, operators: impl Into<PathBuf>) -> Self {
         Self {
             health: health.clone(),

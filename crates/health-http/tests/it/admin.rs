@@ -9,6 +9,7 @@ use health_http::Token;
 use health_http::admin::AdminServer;
 use health_testkit::authority::Authority;
 use health_testkit::input::{assert_hides_key, marked, padded};
+use health_testkit::log::Log;
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -58,6 +59,64 @@ async fn a_revoked_token_stays_revoked_however_the_file_is_saved() {
             assert_eq!(is_accepted(address, ANN).await, has_access, "{text:?}");
             assert!(is_accepted(address, BOB).await, "{text:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_file_without_operators_is_logged_once_each_time_it_becomes_empty() {
+    let log = Log::default();
+    let _capture = log.capture_dispatcher();
+    let warnings = || log.lines_with("the operators file grants nothing").len();
+    let file = NamedTempFile::new().unwrap();
+    let server = AdminServer::new(&Health::new(), file.path());
+    let server = server.serve("127.0.0.1:0").unwrap();
+    let address = server.local_addr().tcp().unwrap();
+    assert_eq!(warnings(), 1, "{}", log.text());
+
+    for (content, has_access, count) in [
+        (String::new(), false, 1),
+        (format!("ann admin {ANN}"), true, 1),
+        (format!("ann admin {ANN}\nbob"), true, 1),
+        (format!("# ann admin {ANN}"), false, 2),
+        (String::new(), false, 2),
+    ] {
+        fs::write(&file, &content).unwrap();
+        assert_eq!(is_accepted(address, ANN).await, has_access, "{content}");
+        assert_eq!(warnings(), count, "{content}: {}", log.text());
+    }
+    assert!(!log.text().contains(ANN));
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_pipe_is_logged_and_a_link_to_a_file_is_not() {
+    use std::io::Write;
+    use std::os::fd::AsRawFd;
+    use std::process::Command;
+
+    let line = format!("ann admin {ANN}");
+    // What `<(command)` gives a program.
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    writer.write_all(line.as_bytes()).unwrap();
+    drop(writer);
+    let pipe = format!("/dev/fd/{}", reader.as_raw_fd()).into();
+
+    let directory = tempfile::tempdir().unwrap();
+    let [fifo, file, link] = ["fifo", "file", "link"].map(|name| directory.path().join(name));
+    health_testkit::harness::run_command(Command::new("mkfifo").arg(&fifo));
+    fs::write(&file, line).unwrap();
+    std::os::unix::fs::symlink(file, &link).unwrap();
+
+    for (path, has_access) in [(pipe, false), (fifo, false), (link, true)] {
+        let log = Log::default();
+        let _capture = log.capture_dispatcher();
+        let server = AdminServer::new(&Health::new(), &path);
+        let server = server.serve("127.0.0.1:0").unwrap();
+        let address = server.local_addr().tcp().unwrap();
+
+        assert_eq!(is_accepted(address, ANN).await, has_access, "{path:?}");
+        let warnings = log.lines_with("the operators file grants nothing");
+        assert_eq!(warnings.len(), usize::from(!has_access), "{path:?}");
     }
 }
 
