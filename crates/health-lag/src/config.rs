@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use health_core::deserialize_section;
 use health_core::integration::duration::deserialize as duration;
 use serde::Deserialize;
 
@@ -23,12 +24,23 @@ use serde::Deserialize;
 /// monitor.poll("primary", source).configure(&config).start()?;
 /// # Ok(()) }
 /// ```
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PollConfig {
-    #[serde(deserialize_with = "duration")]
     pub(crate) interval: Option<Duration>,
-    #[serde(deserialize_with = "duration")]
     pub(crate) timeout: Option<Duration>,
     pub(crate) min_followers: Option<usize>,
+}
+
+deserialize_section!(PollConfig, PollKeys);
+
+/// How the keys of a [`PollConfig`] are read.
+#[derive(Deserialize)]
+#[serde(remote = "PollConfig", default = "PollConfig::default")]
+#[serde(deny_unknown_fields)]
+struct PollKeys {
+    #[serde(deserialize_with = "duration")]
+    interval: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    timeout: Option<Duration>,
+    min_followers: Option<usize>,
 }

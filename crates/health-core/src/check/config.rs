@@ -1,5 +1,8 @@
 //! The options of a check that come from the service's configuration.
 
+#[cfg(feature = "deserialize")]
+mod section;
+
 use std::time::Duration;
 
 #[cfg(feature = "deserialize")]
@@ -10,7 +13,8 @@ use crate::model::status::Impact;
 /// The options of a check as the service's configuration gives them. Deserialize it with the
 /// `deserialize` feature, and pass it to [`CheckExt::configure`](crate::CheckExt::configure).
 ///
-/// A missing key keeps the value that the code or the check has set. An unknown key is an error.
+/// A missing key keeps the value that the code or the check has set, and so does an empty section.
+/// An unknown key is an error.
 ///
 /// | key | value |
 /// |---|---|
@@ -38,31 +42,47 @@ use crate::model::status::Impact;
 /// ```
 // The type exists without the feature, because `CheckExt` names it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[cfg_attr(
-    feature = "deserialize",
-    derive(serde::Deserialize),
-    serde(default, deny_unknown_fields)
-)]
 pub struct CheckConfig {
     impact: Option<Impact>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     interval: Option<Duration>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     timeout: Option<Duration>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     confirm_interval: Option<Duration>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     initial_delay: Option<Duration>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     jitter: Option<Duration>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     max_age: Option<Duration>,
-    thresholds: ThresholdsConfig,
+    thresholds: Option<ThresholdsConfig>,
     history: Option<usize>,
     enabled: Option<bool>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg(feature = "deserialize")]
+crate::deserialize_section!(CheckConfig, CheckKeys);
+
+/// How the keys of a [`CheckConfig`] are read.
+#[cfg(feature = "deserialize")]
+#[derive(serde::Deserialize)]
+#[serde(remote = "CheckConfig", default = "CheckConfig::default")]
+#[serde(deny_unknown_fields)]
+struct CheckKeys {
+    impact: Option<Impact>,
+    #[serde(with = "duration")]
+    interval: Option<Duration>,
+    #[serde(with = "duration")]
+    timeout: Option<Duration>,
+    #[serde(with = "duration")]
+    confirm_interval: Option<Duration>,
+    #[serde(with = "duration")]
+    initial_delay: Option<Duration>,
+    #[serde(with = "duration")]
+    jitter: Option<Duration>,
+    #[serde(with = "duration")]
+    max_age: Option<Duration>,
+    thresholds: Option<ThresholdsConfig>,
+    history: Option<usize>,
+    enabled: Option<bool>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(
     feature = "deserialize",
     derive(serde::Deserialize),
@@ -84,8 +104,10 @@ impl CheckConfig {
         spec.initial_delay = self.initial_delay.unwrap_or(spec.initial_delay);
         spec.jitter = self.jitter.unwrap_or(spec.jitter);
         spec.max_age = self.max_age.or(spec.max_age);
-        spec.thresholds.down = self.thresholds.down.unwrap_or(spec.thresholds.down);
-        spec.thresholds.up = self.thresholds.up.unwrap_or(spec.thresholds.up);
+        if let Some(thresholds) = &self.thresholds {
+            spec.thresholds.down = thresholds.down.unwrap_or(spec.thresholds.down);
+            spec.thresholds.up = thresholds.up.unwrap_or(spec.thresholds.up);
+        }
         spec.history = self.history.unwrap_or(spec.history);
         spec.enabled = self.enabled.unwrap_or(spec.enabled);
     }

@@ -8,6 +8,7 @@ mod bare;
 mod blackbox;
 mod cluster_guide;
 mod collectors;
+mod configuration;
 mod curl;
 mod dashboard;
 mod file;
