@@ -13,6 +13,6 @@ pub(crate) fn trim(path: &Path) -> &Path {
 /// The paths to try before the trimmed one, because SQLite creates its file there for a program
 /// that trims less.
 pub(crate) fn untrimmed(path: &Path) -> Vec<&Path> {
-    let paths = path.to_str().map(text::untrimmed).unwrap_or_default();
+    let paths = path.to_str().map_or_default(text::untrimmed);
     paths.into_iter().map(Path::new).collect()
 }

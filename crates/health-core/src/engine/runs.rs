@@ -141,7 +141,7 @@ impl Engine {
     ) {
         if let Some(index) = self.keys.get(key) {
             self.change_check(index, now, |entry| {
-                entry.record(result, latency, ending, now)
+                entry.record(result, latency, ending, now);
             });
             self.announce_result(index, now);
         }

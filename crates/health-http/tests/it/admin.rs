@@ -94,17 +94,17 @@ async fn a_pipe_is_logged_and_a_link_to_a_file_is_not() {
     use std::os::fd::AsRawFd;
     use std::process::Command;
 
-    let line = format!("ann admin {ANN}");
+    let content = format!("ann admin {ANN}");
     // What `<(command)` gives a program.
     let (reader, mut writer) = std::io::pipe().unwrap();
-    writer.write_all(line.as_bytes()).unwrap();
+    writer.write_all(content.as_bytes()).unwrap();
     drop(writer);
     let pipe = format!("/dev/fd/{}", reader.as_raw_fd()).into();
 
     let directory = tempfile::tempdir().unwrap();
     let [fifo, file, link] = ["fifo", "file", "link"].map(|name| directory.path().join(name));
     health_testkit::harness::run_command(Command::new("mkfifo").arg(&fifo));
-    fs::write(&file, line).unwrap();
+    fs::write(&file, content).unwrap();
     std::os::unix::fs::symlink(file, &link).unwrap();
 
     for (path, has_access) in [(pipe, false), (fifo, false), (link, true)] {
