@@ -14,7 +14,7 @@ use crate::server::Server;
 use crate::table::Table;
 
 /// Longer than the first runs, each of which changes the verdicts.
-const WARM_UP: Duration = Duration::from_secs(10);
+const WARM_UP: Duration = Duration::from_secs(20);
 const DURATION: Duration = Duration::from_secs(30);
 
 pub(crate) fn run(table: &Table) -> Result<()> {
@@ -32,10 +32,10 @@ pub(crate) fn run(table: &Table) -> Result<()> {
     Ok(())
 }
 
-/// The CPU time of a server whose checks run once a second.
+/// The CPU time of a server whose checks run every 10 s.
 fn milliseconds(program: &Path, checks: u32) -> Result<f64> {
     let mut command = Command::new(program);
-    command.args(["--runtime", "current-thread", "--interval", "1"]);
+    command.args(["--runtime", "current-thread", "--interval", "10"]);
     let server = Server::start(command.args(["--checks", &checks.to_string()]))?;
     sleep(WARM_UP);
 
