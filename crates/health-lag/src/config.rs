@@ -1,10 +1,13 @@
-//! The options of a poller in the service's configuration.
+//! The options of a poller and of a monitor in the service's configuration.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use health_core::deserialize_section;
 use health_core::integration::duration::deserialize as duration;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
+
+use crate::options::LagOptions;
 
 /// The options of a [`Poller`](crate::Poller) in the service's configuration. Pass them to
 /// [`Poller::configure`](crate::Poller::configure), so that operators can change them without a new
@@ -43,4 +46,35 @@ struct PollKeys {
     #[serde(deserialize_with = "duration")]
     timeout: Option<Duration>,
     min_followers: Option<usize>,
+}
+
+deserialize_section!(LagOptions, LagKeys);
+
+/// How the keys of [`LagOptions`] are read.
+#[derive(Deserialize)]
+#[serde(remote = "LagOptions", default = "LagOptions::default")]
+#[serde(deny_unknown_fields)]
+struct LagKeys {
+    #[serde(deserialize_with = "duration")]
+    warning: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    critical: Option<Duration>,
+    warning_backlog: Option<u64>,
+    critical_backlog: Option<u64>,
+    #[serde(deserialize_with = "duration")]
+    stalled: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    silence: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    cooldown: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    horizon: Option<Duration>,
+    #[serde(deserialize_with = "duration")]
+    retention: Option<Duration>,
+    #[serde(deserialize_with = "followers")]
+    followers: BTreeMap<String, LagOptions>,
+}
+
+fn followers<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, LagOptions>, D::Error> {
+    Option::deserialize(from).map(Option::unwrap_or_default)
 }

@@ -3,9 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-#[cfg(feature = "deserialize")]
-use health_core::integration::duration;
-
 use crate::name::valid_name;
 
 /// The options of a [`LagMonitor`](crate::LagMonitor), or of one of its followers.
@@ -33,26 +30,17 @@ use crate::name::valid_name;
 /// # Ok::<(), health_lag::LagError>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[cfg_attr(feature = "deserialize", derive(serde::Deserialize))]
-#[cfg_attr(feature = "deserialize", serde(default, deny_unknown_fields))]
 #[must_use = "options have no effect until a monitor is created with them"]
 #[non_exhaustive]
 pub struct LagOptions {
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub(crate) warning: Option<Duration>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub(crate) critical: Option<Duration>,
     pub(crate) warning_backlog: Option<u64>,
     pub(crate) critical_backlog: Option<u64>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub(crate) stalled: Option<Duration>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub(crate) silence: Option<Duration>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub(crate) cooldown: Option<Duration>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub(crate) horizon: Option<Duration>,
-    #[cfg_attr(feature = "deserialize", serde(with = "duration"))]
     pub(crate) retention: Option<Duration>,
     pub(crate) followers: BTreeMap<String, LagOptions>,
 }

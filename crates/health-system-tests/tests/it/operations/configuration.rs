@@ -1,7 +1,7 @@
 //! A section of a YAML file whose keys are all commented out counts as missing.
 
 use health_core::CheckConfig;
-use health_lag::PollConfig;
+use health_lag::{LagOptions, PollConfig};
 use health_shutdown::ShutdownConfig;
 use serde::Deserialize;
 use serde_saphyr::from_str;
@@ -12,6 +12,7 @@ struct Config {
     check: CheckConfig,
     shutdown: ShutdownConfig,
     poll: PollConfig,
+    lag: LagOptions,
 }
 
 #[test]
@@ -19,6 +20,8 @@ fn an_empty_section_counts_as_missing() {
     for section in [
         "check:\n  # interval: 5s",
         "check: null",
+        "lag:\n  # warning: 5s",
+        "lag:\n  followers:\n    # a: {}",
         "check:\n  thresholds:\n    # down: 5",
         "shutdown:\n  # deadline: 28s",
         "shutdown:\n  phase_deadlines:\n    # flush: 1s",
