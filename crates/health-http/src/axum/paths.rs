@@ -55,7 +55,7 @@ pub(super) fn paths(service: &HealthService) -> BTreeSet<String> {
 /// Whether `router` already has the endpoints, under any prefix. axum lists its routes only in its
 /// `Debug` output.
 pub(super) fn has_endpoints(router: &Router) -> bool {
-    let routes = format!("{router:?}");
+    let debug = format!("{router:?}");
     // These aliases are always served, and no application has both by itself.
-    routes.contains("/startupz/") && routes.contains("/health/started")
+    debug.contains("/startupz/") && debug.contains("/health/started")
 }
