@@ -12,6 +12,7 @@ mod probe;
 mod probe_result;
 mod report;
 mod target;
+mod text;
 mod watch;
 
 use std::process::ExitCode;
@@ -20,7 +21,7 @@ use tokio::runtime;
 
 use arguments::Command;
 use output::{print, print_error};
-use probe_result::one_line;
+use text::one_line;
 
 fn main() -> ExitCode {
     run().unwrap_or_else(|error| {

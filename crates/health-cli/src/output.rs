@@ -2,7 +2,7 @@
 
 use std::io::{self, Write as _};
 
-use crate::probe_result::one_line;
+use crate::text::one_line;
 
 pub(crate) fn print_error(error: &str) {
     let _ = writeln!(io::stderr(), "health: {}", one_line(error, usize::MAX));

@@ -1,9 +1,9 @@
 //! Decides whether a response passes, and gives the reason in one line.
 
-use health_core::integration::breaks_line;
 use reqwest::StatusCode;
 
 use crate::report::{Body, RemoteReport};
+use crate::text::one_line;
 
 /// Longer texts are truncated.
 const MAX_REASON_CHARS: usize = 1000;
@@ -78,19 +78,6 @@ fn describe_report(report: &RemoteReport) -> String {
         Some(maintenance) => format!("{maintenance}; {checks}"),
         None => checks,
     }
-}
-
-/// Removes line breaks and control characters from `text`, and truncates it to `max_chars`.
-pub(crate) fn one_line(text: &str, max_chars: usize) -> String {
-    let words = text.split_whitespace();
-    let words = words.flat_map(|word| " ".chars().chain(word.chars()));
-    let mut chars = words.skip(1).filter(|c| !breaks_line(*c));
-
-    let mut line: String = chars.by_ref().take(max_chars).collect();
-    if chars.next().is_some() {
-        line.push('…');
-    }
-    line
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use health_checks::http::client::BufferedResponse;
 use serde::de::{DeserializeOwned, Deserializer as _, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::probe_result::one_line;
+use crate::text::one_line;
 
 /// How deeply checks may be nested.
 const MAX_DEPTH: usize = 16;

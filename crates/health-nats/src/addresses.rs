@@ -11,7 +11,7 @@ use health_connection::{Login, ServerError, connect_to_any};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-use crate::connection::{Connection, is_connected};
+use crate::client::{Connection, is_connected};
 
 /// The head start of the service's own timeout over the shorter ones.
 const HEAD_START: Duration = Duration::from_millis(250);

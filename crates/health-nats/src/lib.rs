@@ -7,6 +7,7 @@
 
 mod addresses;
 mod check;
+mod client;
 mod connection;
 mod error;
 mod jetstream;

@@ -7,6 +7,7 @@ use health_core::Status;
 use redis::{InfoDict, cmd};
 
 use crate::connection::ConnectionSource;
+use crate::error::unless_refused;
 use crate::refusals::{Refusal, Sample};
 
 /// The number of hash slots of every cluster.
@@ -194,16 +195,6 @@ fn is_cluster(info: &InfoDict) -> bool {
 fn has(info: &InfoDict, field: &str, value: &str) -> bool {
     info.get::<String>(field)
         .is_some_and(|actual| actual == value)
-}
-
-/// `None` if the user may not send the command, or the server does not support it.
-pub(crate) fn unless_refused<T>(
-    response: Result<T, ServerError>,
-) -> Result<Option<T>, ServerError> {
-    match response {
-        Err(error) if error.is_refused_request() => Ok(None),
-        response => response.map(Some),
-    }
 }
 
 #[cfg(test)]

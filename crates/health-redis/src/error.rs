@@ -137,6 +137,16 @@ pub(crate) fn adapter_error(error: ServerError) -> BoxError {
     error.into_error(NAME)
 }
 
+/// `None` if the user may not send the command, or the server does not support it.
+pub(crate) fn unless_refused<T>(
+    response: Result<T, ServerError>,
+) -> Result<Option<T>, ServerError> {
+    match response {
+        Err(error) if error.is_refused_request() => Ok(None),
+        response => response.map(Some),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

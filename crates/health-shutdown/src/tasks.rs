@@ -12,8 +12,8 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::timeout;
 
+use crate::log::BackgroundLog;
 use crate::progress::ShutdownProgress;
-use crate::state::Inner;
 
 /// How many names the report lists.
 const MAX_NAMES: usize = 5;
@@ -131,8 +131,12 @@ impl Tasks {
 
 /// Waits at most `limit` until no task is running. The remaining tasks are aborted, so that they
 /// release the senders of the workers' queues.
-pub(crate) async fn drain(shutdown: &Inner, progress: &ShutdownProgress, limit: Duration) {
-    let tasks = &shutdown.tasks;
+pub(crate) async fn drain(
+    tasks: &Tasks,
+    limit: Duration,
+    progress: &ShutdownProgress,
+    log: &BackgroundLog,
+) {
     let ended = timeout(limit, tasks.wait_for_ids_below(u64::MAX)).await;
     if ended.is_ok() {
         return;
@@ -141,9 +145,7 @@ pub(crate) async fn drain(shutdown: &Inner, progress: &ShutdownProgress, limit: 
     for task in tasks.abort() {
         let task = progress.redact(&task);
         progress.update(|report, _| report.overrun_by([task.clone()]));
-        shutdown
-            .log
-            .write(move || emit::error!("aborted {task} for lack of time"));
+        log.write(move || emit::error!("aborted {task} for lack of time"));
     }
 }
 

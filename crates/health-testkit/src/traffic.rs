@@ -38,11 +38,12 @@ use std::thread;
 
 pub use self::cell::{Cell, ClientKind, Event, Load, Path, Profile, ServerKind};
 pub use self::client::{
-    Backend, Client, DedicatedCheck, Failure, POOL_SIZE, Setup, Subject, WithDedicatedCheck,
+    Backend, Client, DedicatedCheck, Failure, POOL_SIZE, Setup, WithDedicatedCheck,
 };
 pub use self::clock::Clock;
 pub use self::plan::assert_pairs_are_covered;
 use self::script::Start;
+pub use self::script::Subject;
 use self::verdict::Verdict;
 use crate::open_files;
 

@@ -17,7 +17,7 @@ use reqwest::{Body, ClientBuilder, Method, Request, Response, StatusCode, Url, V
 use tokio::time::timeout_at;
 
 use super::connection_thread::Leases;
-use super::redirect;
+use super::redirect::{self, shown};
 use crate::clock;
 use crate::net::connect::{RESERVE, resolve, timed_out};
 use crate::tls::Tls;
@@ -277,12 +277,6 @@ pub(super) async fn read(
 /// rustls has no type for this error, and a decompressor uses the same `io::ErrorKind`.
 fn lacks_close_notify(error: &io::Error) -> bool {
     error.to_string().contains("close_notify")
-}
-
-/// Formats the origin of `url`. The path is left out too, because many hosted APIs have their key
-/// there.
-pub(super) fn shown(url: &Url) -> String {
-    url.origin().ascii_serialization()
 }
 
 /// Reduces `error` to the words of the OS, rustls or hyper. reqwest's own text contains the URL.

@@ -11,9 +11,10 @@ use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration
 use reqwest::header::{self, HeaderName, HeaderValue};
 use reqwest::{Method, Request, Url};
 
-use super::client::{self, BufferedResponse, Client, shown};
+use super::client::{self, BufferedResponse, Client};
 use super::expectation::Expectation;
 use super::redirect;
+use super::redirect::shown;
 use crate::clock;
 use crate::endpoint::is_name;
 use crate::net::connect::{deadline, failed};

@@ -5,8 +5,6 @@ use std::io;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, LOCATION};
 use reqwest::{Method, Request, StatusCode, Url};
 
-use super::client::shown;
-
 /// The URL to which a response for `url` redirects; `None` if the response is not a redirect.
 pub(super) fn target(
     url: &Url,
@@ -56,6 +54,12 @@ pub(super) fn has_left(url: &Url, origin: &str) -> bool {
     // This fails only for a URL that is neither `http` nor `https`.
     let _ = upgraded.set_scheme("https");
     origin != shown(url) && origin != shown(&upgraded)
+}
+
+/// Formats the origin of `url`. The path is left out too, because many hosted APIs have their key
+/// there.
+pub(super) fn shown(url: &Url) -> String {
+    url.origin().ascii_serialization()
 }
 
 /// Whether the next request is a `GET`, as in browsers (RFC 9110 section 15.4).

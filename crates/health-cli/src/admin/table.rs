@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::result::{CommandResult, escape};
 use crate::columns::align;
-use crate::probe_result::one_line;
 use crate::report::Object;
+use crate::text::one_line;
 
 /// These columns come first. The others follow alphabetically, and a document is last.
 const ORDER: [&str; 10] = [

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use anstyle::{AnsiColor, Style};
 
 use crate::columns::align;
-use crate::probe_result::one_line;
 use crate::report::{RemoteCheck, is_failing, is_healthy};
+use crate::text::one_line;
 
 /// How long a change is highlighted.
 const HIGHLIGHT_TIME: Duration = Duration::from_secs(10);

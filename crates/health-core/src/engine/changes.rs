@@ -7,10 +7,10 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use crate::model::change::{Change, Subject};
+use crate::model::change::{Change, EntryKind, Subject};
 use crate::model::moment::{Moment, Now};
 use crate::model::status::{Cause, CheckStatus, Impact, Lifecycle, NodeStatus, Probe, Status};
-use crate::model::timeline::{EntryKind, Timeline};
+use crate::model::timeline::Timeline;
 
 use super::Engine;
 use super::effect::Effect;

@@ -3,7 +3,6 @@
 use std::time::SystemTime;
 
 use crate::model::status::{Cause, CheckStatus, NodeStatus, Probe};
-use crate::model::timeline::EntryKind;
 
 /// One change of a check, a probe or the leader, or the summary of several if it flaps.
 #[derive(Debug)]
@@ -70,4 +69,19 @@ impl Subject {
             _ => {}
         }
     }
+}
+
+/// The kinds of entries, from the least to the most important. Each can claim an equal share of the
+/// timeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum EntryKind {
+    /// A healthy check became unknown, or the reverse. A stall does that to all checks at once.
+    Freshness,
+    /// Any other change that leaves readiness and liveness as they are.
+    Minor,
+    Leader,
+    /// A check that can fail readiness or liveness began or ceased to fail.
+    Cause,
+    /// A probe began or ceased to fail.
+    Outage,
 }

@@ -4,26 +4,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use crate::model::change::{Change, Subject};
+use crate::model::change::{Change, EntryKind, Subject};
 use crate::model::status::{CheckStatus, NodeStatus};
 
 /// How many entries the timeline keeps.
 const MAX_ENTRIES: usize = 200;
-
-/// The kinds of entries, from the least to the most important. Each can claim an equal share of the
-/// timeline.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum EntryKind {
-    /// A healthy check became unknown, or the reverse. A stall does that to all checks at once.
-    Freshness,
-    /// Any other change that leaves readiness and liveness as they are.
-    Minor,
-    Leader,
-    /// A check that can fail readiness or liveness began or ceased to fail.
-    Cause,
-    /// A probe began or ceased to fail.
-    Outage,
-}
 
 impl EntryKind {
     const ALL: [Self; 5] = [

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use crate::measure::sample::Evidence;
+use serde::Serialize;
 
 /// What [`Sample::applied`](crate::Sample::applied) proves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +29,31 @@ pub enum Guarantee {
     /// The follower has the data. Its lag may be as large as the duration although the positions do
     /// not show it, such as the age of the last applied heartbeat.
     Data(Waitable, Duration),
+}
+
+/// The evidence on which a lag is based. Only the positions of the leader give an
+/// [exact](crate::Lag::Exact) lag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Evidence {
+    /// The lag follows from the positions of the leader, or was measured by the service.
+    Leader,
+    /// The lag comes from the server's [report](crate::Sample::reported_lag()) or from its records. The
+    /// monitor cannot measure it yet, because the follower has not reached the first position that
+    /// the monitor saw on the leader.
+    Reported,
+    /// The follower has not yet reached the first position that the monitor saw on the leader, and
+    /// the server reports no plausible lag.
+    Incomplete,
+    /// The follower is not known to have copied its older data, like a PostgreSQL subscriber that
+    /// is new or does not respond. The check is degraded meanwhile.
+    Copying,
+    /// The follower was [ahead](crate::Condition::FollowerAhead) of its leader, and the leader has
+    /// only overtaken it since. The check is degraded meanwhile.
+    Diverged,
+    /// The source [cannot prove](crate::Sample::unproven()) the lag, however long it is polled.
+    Unprovable,
 }
 
 /// The positions for which a waiting call may return.

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use crate::measure::guarantee::Evidence;
 use crate::measure::proof::Checkpoints;
-use crate::measure::sample::{Evidence, Lag, Sample};
+use crate::measure::sample::{Lag, Sample};
 use crate::measure::timeline::PositionTimeline;
 
 /// A history that no sample has confirmed for this long is replaced by that of the next sample.

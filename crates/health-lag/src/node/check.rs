@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::alert::level::{Condition, Level};
 use crate::alert::stops::StopState;
-use crate::measure::sample::Evidence;
+use crate::measure::guarantee::Evidence;
 use crate::measure::source::PollState;
 use crate::monitor::LagMonitor;
 use crate::monitor::status::FollowerStatus;

@@ -20,8 +20,9 @@ use redis::{Value, cmd, from_redis_value_ref};
 
 use super::{RedisCheck, RedisState};
 use crate::NAME;
-use crate::availability::{SLOTS, cluster_info, cluster_problem, unless_refused};
+use crate::availability::{SLOTS, cluster_info, cluster_problem};
 use crate::connection::ConnectionSource;
+use crate::error::unless_refused;
 use crate::refusals::RefusedWrites;
 
 /// The shards of a cluster, as the latest run has found them.

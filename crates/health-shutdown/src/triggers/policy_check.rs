@@ -1,9 +1,10 @@
 //! Degrades the node while the names in its critical policy do not fit its checks.
 
-use health_core::integration::{emit, lock, peek, report_deferring_logs};
-use health_core::{Outcome, Reporter, ReporterSpec};
+use health_core::integration::{emit, peek, report_deferring_logs};
+use health_core::{Health, Outcome, Reporter, ReporterSpec};
 
-use crate::state::Inner;
+use super::policy::CriticalPolicy;
+use crate::log::BackgroundLog;
 
 const NAME: &str = "critical-policy";
 
@@ -15,57 +16,47 @@ pub(crate) struct PolicyCheck {
     has_logged_warnings: bool,
 }
 
-/// Compares the policy with the checks. Does nothing during the start, which may register more.
-pub(crate) fn update(shutdown: &Inner) {
-    let Some(policy) = &shutdown.policy else {
-        return;
-    };
-    let is_starting = !shutdown.run_called.is_completed() || shutdown.has_pending_startup_task();
-    if is_starting || shutdown.is_triggered() {
-        return;
-    }
-
-    let mut check = lock(&shutdown.policy_check);
-    let report = peek::report(&shutdown.health);
-    if !check.has_logged_warnings {
-        check.has_logged_warnings = true;
-        for warning in policy.warnings(&report) {
-            let warning = shutdown.health.redact(&warning);
-            shutdown.log.write(move || emit::warn!("{warning}"));
-        }
-    }
-
-    let mismatch = policy.mismatch(&report);
-    if mismatch != check.mismatch {
-        match &mismatch {
-            Some(mismatch) => check.show(shutdown, mismatch),
-            None => check.remove(shutdown),
-        }
-        check.mismatch = mismatch;
-    }
-}
-
 impl PolicyCheck {
-    fn show(&mut self, shutdown: &Inner, mismatch: &str) {
-        let health = &shutdown.health;
+    /// Compares the policy with the checks.
+    pub(crate) fn update(&mut self, policy: &CriticalPolicy, health: &Health, log: &BackgroundLog) {
+        let report = peek::report(health);
+        if !self.has_logged_warnings {
+            self.has_logged_warnings = true;
+            for warning in policy.warnings(&report) {
+                let warning = health.redact(&warning);
+                log.write(move || emit::warn!("{warning}"));
+            }
+        }
+
+        let mismatch = policy.mismatch(&report);
+        if mismatch != self.mismatch {
+            match &mismatch {
+                Some(mismatch) => self.show(mismatch, health, log),
+                None => self.remove(health),
+            }
+            self.mismatch = mismatch;
+        }
+    }
+
+    fn show(&mut self, mismatch: &str, health: &Health, log: &BackgroundLog) {
         if self.reporter.is_none() {
             self.reporter = health.register_reporter(ReporterSpec::new(NAME)).ok();
         }
 
         if let Some(reporter) = &self.reporter {
             let lines = report_deferring_logs(reporter, Outcome::degraded(mismatch.to_owned()));
-            shutdown.log.write(|| lines.write());
+            log.write(|| lines.write());
         } else {
             // The service has a check of the same name.
             let mismatch = health.redact(mismatch);
-            shutdown.log.write(move || emit::error!("{mismatch}"));
+            log.write(move || emit::error!("{mismatch}"));
         }
     }
 
-    fn remove(&mut self, shutdown: &Inner) {
+    fn remove(&mut self, health: &Health) {
         // The reporter is dropped after its check is gone, or the check would fail first.
         if let Some(_reporter) = self.reporter.take() {
-            let _ = shutdown.health.unregister(NAME);
+            let _ = health.unregister(NAME);
         }
     }
 }

@@ -5,10 +5,8 @@ use std::time::Duration;
 
 use health_core::Registration;
 
-use super::cell::{Cell, ClientKind, Event, Profile, ServerKind};
+use super::cell::{Cell, ClientKind, Event, ServerKind};
 use super::clock::Clock;
-use super::oracle::Timeline;
-use super::script::{self, Start};
 use crate::server::Server;
 
 /// The size of each pool.
@@ -84,26 +82,6 @@ pub enum Failure {
     Timeout,
     /// The server has refused the request, or the connection has failed.
     Error,
-}
-
-/// A client in the list of a matrix.
-#[derive(Clone, Copy)]
-pub struct Subject {
-    pub(super) profile: Profile,
-    pub(super) run: fn(Cell, Clock, Start<'_>) -> Vec<Timeline>,
-}
-
-impl Subject {
-    pub fn of<C: Client>() -> Self {
-        Self {
-            profile: Profile {
-                server: C::Backend::KIND,
-                name: C::NAME,
-                kind: C::KIND,
-            },
-            run: script::run::<C>,
-        }
-    }
 }
 
 /// A kind of server whose check can connect by itself.

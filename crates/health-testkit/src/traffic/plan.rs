@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::cell::{Cell, ClientKind, Event, Load, Path, Profile, ServerKind};
-use super::client::Subject;
+use super::script::Subject;
 
 /// The cells that CI runs for a pool, on the direct path.
 const SCALED: [(Load, Event); 7] = [

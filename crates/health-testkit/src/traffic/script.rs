@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-use super::cell::{Cell, Event, Load, Path};
+use super::cell::{Cell, Event, Load, Path, Profile};
 use super::client::{Backend, Client, POOL_SIZE, Setup};
 use super::clock::Clock;
 use super::limits::limits;
@@ -219,6 +219,26 @@ impl<B: Backend> Environment<B> {
         }
         if let Some(link) = &mut self.link {
             link.restore(self.backend.port()).await;
+        }
+    }
+}
+
+/// A client in the list of a matrix.
+#[derive(Clone, Copy)]
+pub struct Subject {
+    pub(super) profile: Profile,
+    pub(super) run: fn(Cell, Clock, Start<'_>) -> Vec<Timeline>,
+}
+
+impl Subject {
+    pub fn of<C: Client>() -> Self {
+        Self {
+            profile: Profile {
+                server: C::Backend::KIND,
+                name: C::NAME,
+                kind: C::KIND,
+            },
+            run: run::<C>,
         }
     }
 }
