@@ -163,6 +163,8 @@ fn seconds(time: Option<Duration>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn row(time: f64, leader: u64, applied: u64) -> Row {
@@ -210,7 +212,7 @@ mod tests {
             }
 
             let error = replay.row(&row(origin + 4e9, 40, 40)).unwrap_err();
-            assert!(matches!(error, RowError::Leap(_)), "{error}");
+            assert_matches!(error, RowError::Leap(_));
             replay.row(&row(origin + 3.0, 40, 40)).unwrap();
         }
     }

@@ -71,7 +71,7 @@ impl fmt::Display for Endpoint {
 
 /// Accepts names, also with underscores, and IPv4 addresses.
 pub(crate) fn is_name(host: &str) -> bool {
-    let name = host.strip_suffix('.').unwrap_or(host);
+    let name = host.trim_suffix('.');
     name.len() <= MAX_NAME
         && name.split('.').all(|label| {
             (1..=MAX_LABEL).contains(&label.len())

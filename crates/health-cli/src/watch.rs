@@ -46,7 +46,7 @@ impl WatchedNode {
     pub(crate) fn new(text: &str, client: Client) -> Result<Self, String> {
         let target = text.parse()?;
         let text = without_query(trim(text));
-        let label = text.strip_prefix("http://").unwrap_or(text).to_owned();
+        let label = text.trim_prefix("http://").to_owned();
         Ok(Self {
             label,
             target,

@@ -10,6 +10,7 @@ pub(crate) mod incidents;
 mod mover;
 mod space;
 
+use std::mem::DropGuard;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
@@ -41,7 +42,7 @@ impl Driver {
     pub(crate) async fn run(self) {
         let shared = &*self.shared;
         let budgets = Budgets::new(shared);
-        scopeguard::defer!(detach(shared));
+        let _detach = DropGuard::new((), |()| detach(shared));
 
         let candidate = Candidate::new(shared, &self.reporter);
         let others = async {

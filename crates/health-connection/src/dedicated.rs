@@ -4,12 +4,13 @@
 mod state;
 
 use std::convert::identity;
+use std::mem::DropGuard;
 use std::mem::take;
 use std::sync::Mutex;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use health_core::integration::lock;
-use scopeguard::{ScopeGuard, guard, guard_on_success};
 
 use self::state::{Action, Connection, Event, State};
 use crate::clock;
@@ -105,11 +106,13 @@ impl<C: Send + 'static> Dedicated<C> {
             } else {
                 Stage::FirstQuery
             };
-            let mut connection = guard_on_success(connection, |connection| {
-                self.keep_within_grace(connection, issued);
+            let mut connection = DropGuard::new(connection, |connection| {
+                if !thread::panicking() {
+                    self.keep_within_grace(connection, issued);
+                }
             });
             let result = until(deadline, stage, send(&mut connection.client)).await?;
-            let connection = ScopeGuard::into_inner(connection);
+            let connection = DropGuard::dismiss(connection);
             if keep(&result) && is_intact(&result) {
                 lock(&self.state).release(connection, clock::now());
             }
@@ -155,13 +158,13 @@ impl<C: Send + 'static> Dedicated<C> {
         connect: impl Future<Output = Result<C, ServerError>> + Send + 'static,
     ) -> impl Future<Output = Result<(Connection<C>, bool), ServerError>> {
         let began = clock::now();
-        let mut login = guard(login, |login| lock(&self.state).suspend(login));
+        let mut login = DropGuard::new(login, |login| lock(&self.state).suspend(login));
         async move {
             let (result, is_resumed) = match login.resume(self.patience).await {
                 Some(result) => (result, true),
                 None => (login.start(connect).await, false),
             };
-            drop(ScopeGuard::into_inner(login));
+            drop(DropGuard::dismiss(login));
             let grace = clock::now().saturating_duration_since(began);
             Ok((
                 Connection {

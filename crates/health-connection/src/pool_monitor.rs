@@ -36,6 +36,7 @@ use health_core::integration::{catch_panic, lock};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout, timeout_at};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::clock;
 use crate::error::{ErrorKind, ServerError, Stage};
@@ -66,7 +67,7 @@ pub struct PoolMonitor {
     pool: Option<Arc<dyn Pool>>,
     state: watch::Sender<State>,
     /// The task that runs [`send_pings`], from the first time that the pool is full.
-    task: Mutex<JoinSet<()>>,
+    task: Mutex<Option<AbortOnDropHandle<()>>>,
 }
 
 #[derive(Debug, Default)]
@@ -288,13 +289,15 @@ impl PoolMonitor {
         });
     }
 
+    #[allow(clippy::disallowed_methods, reason = "the handle aborts the task")]
     fn start_pings(&self) {
         let mut task = lock(&self.task);
         if let Some(pool) = &self.pool
-            && task.is_empty()
+            && task.is_none()
             && self.state.borrow().full.is_some()
         {
-            task.spawn(send_pings(Arc::clone(pool), self.state.clone()));
+            let pings = send_pings(Arc::clone(pool), self.state.clone());
+            *task = Some(AbortOnDropHandle::new(tokio::spawn(pings)));
         }
     }
 }

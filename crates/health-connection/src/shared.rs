@@ -1,9 +1,8 @@
 //! Connections that a check shares with the service.
 
+use std::mem::DropGuard;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
-
-use scopeguard::{ScopeGuard, guard};
 
 use crate::clock;
 use crate::error::{ServerError, Stage, within};
@@ -56,10 +55,10 @@ pub async fn with_connection<C, T>(
     query: impl AsyncFnOnce(&mut C) -> Result<T, ServerError>,
     keep: impl FnOnce(&Result<T, ServerError>) -> bool,
 ) -> Result<T, ServerError> {
-    let mut connection = guard(connection, close);
+    let mut connection = DropGuard::new(connection, close);
     let response = within(deadline, Stage::Query, query(&mut connection)).await?;
     if keep(&response) {
-        drop(ScopeGuard::into_inner(connection));
+        drop(DropGuard::dismiss(connection));
     }
     response
 }

@@ -237,6 +237,8 @@ fn drop_iteratively(value: Value) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn sanitize(outcome: Outcome) -> Sanitized {
@@ -275,7 +277,7 @@ mod tests {
         );
 
         let constant = sanitize(Outcome::unhealthy("plain")).outcome.message;
-        assert!(matches!(constant, Cow::Borrowed(_)), "it is not copied");
+        assert_matches!(constant, Cow::Borrowed(_), "it is not copied");
         assert_eq!(Redaction::default().line(&"x".repeat(9_000)).len(), 2_048);
         let huge = "n".repeat(10_000_000);
         assert_eq!(

@@ -100,7 +100,7 @@ fn parse(endpoint: &str) -> Option<(Address, Option<Credentials>)> {
         .find(|scheme| endpoint.starts_with(scheme));
     let scheme = scheme.unwrap_or_default();
     let rest = endpoint.strip_prefix(scheme)?;
-    let rest = rest.strip_suffix('/').unwrap_or(rest);
+    let rest = rest.trim_suffix('/');
 
     let (credentials, authority) = match rest.rsplit_once('@') {
         Some((userinfo, _)) if userinfo.contains(['/', '#', ' ']) => return None,

@@ -86,6 +86,8 @@ impl http_body::Body for Body {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use http_body::Body as _;
 
     use super::*;
@@ -108,10 +110,7 @@ mod tests {
             "the bytes are shared, not copied"
         );
         assert!(body.is_end_stream());
-        assert!(matches!(
-            Pin::new(&mut body).poll_frame(&mut cx),
-            Poll::Ready(None)
-        ));
+        assert_matches!(Pin::new(&mut body).poll_frame(&mut cx), Poll::Ready(None));
     }
 
     #[test]

@@ -19,12 +19,12 @@ use redis::{
     Value,
 };
 use tokio::net::TcpStream;
-use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::NAME;
 use crate::error::server_error;
@@ -49,7 +49,7 @@ pub(crate) struct Connection {
     /// is sent.
     pub(crate) login_ping: Option<((Value, f64), Instant)>,
     /// Drives a TLS connection, and closes it when dropped.
-    _driver: JoinSet<()>,
+    _driver: Option<AbortOnDropHandle<()>>,
 }
 
 impl From<Client> for Connector {
@@ -148,10 +148,12 @@ impl Connector {
             let config = config_without_timeouts();
             let opened = MultiplexedConnection::new_with_config(settings, stream?, config);
             let (commands, driver) = opened.await.map_err(server_error)?;
+            #[allow(clippy::disallowed_methods, reason = "the handle aborts the task")]
+            let driver = AbortOnDropHandle::new(tokio::spawn(driver));
             Ok(Connection {
                 commands,
                 login_ping: None,
-                _driver: JoinSet::from_iter([driver]),
+                _driver: Some(driver),
             })
         })
         .await
@@ -168,7 +170,7 @@ impl Connector {
         Ok(Connection {
             commands: commands.await.map_err(server_error)?,
             login_ping: None,
-            _driver: JoinSet::new(),
+            _driver: None,
         })
     }
 

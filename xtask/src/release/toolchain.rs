@@ -8,7 +8,7 @@ use xshell::{Cmd, Shell, cmd};
 /// The latest Rust for which conda-forge has the standard libraries of macOS and Windows.
 const CONDA_RUST: &str = "1.96.0";
 /// The features of the standard library that we use, and that are unstable in that Rust.
-const LATER_FEATURES: &str = "result_option_map_or_default";
+const LATER_FEATURES: &str = "drop_guard,result_option_map_or_default,trim_prefix_suffix";
 
 /// An installed toolchain.
 pub(super) enum Toolchain {

@@ -1,5 +1,6 @@
 //! The operators' commands, against members with real stores.
 
+use std::assert_matches;
 use std::fs;
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -416,13 +417,13 @@ async fn a_command_outlives_its_client() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tokens_cross_the_network_only_with_verified_tls() {
     let (mut node, authority) = (Node::new("a"), Authority::new());
-    assert!(matches!(
+    assert_matches!(
         node.server().serve("0.0.0.0:0"),
         Err(AdminError::NeedsTls(_))
-    ));
+    );
 
     let error = node.server().tls("", "").serve("localhost:0").unwrap_err();
-    assert!(matches!(error, AdminError::Tls(_)));
+    assert_matches!(error, AdminError::Tls(_));
     assert_eq!(format!("{error:?}"), error.to_string());
 
     let identity = authority.issue("localhost", 30);

@@ -2,6 +2,7 @@
 //! was down, writes it to the store afterwards.
 
 use std::collections::BTreeMap;
+use std::mem::DropGuard;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ const EXPIRY: Duration = Duration::from_hours(1);
 pub(crate) async fn restore(shared: &Shared, health: &Health) -> Result<(), Error> {
     let _reporter =
         health.register_reporter(forbid_restart(ReporterSpec::new(JOIN_CHECK).critical()))?;
-    scopeguard::defer!(drop(health.unregister(JOIN_CHECK)));
+    let _unregister = DropGuard::new((), |()| drop(health.unregister(JOIN_CHECK)));
 
     let interval = shared.timings.interval;
     let limit = shared.timings.lease.min(interval * JOIN_INTERVALS);

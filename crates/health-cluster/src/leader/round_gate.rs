@@ -1,5 +1,6 @@
 //! Finds a moment in which no round runs, so that a handover interrupts none.
 
+use std::mem::DropGuard;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -22,7 +23,7 @@ impl RoundGate {
     /// Closes the gate until the returned guard is dropped.
     pub(crate) fn close(&self) -> impl Drop {
         self.0.send_modify(|state| state.is_closed = true);
-        scopeguard::guard(self, |gate| {
+        DropGuard::new(self, |gate| {
             gate.0.send_modify(|state| state.is_closed = false);
         })
     }
@@ -66,7 +67,7 @@ impl<'a> Entrance<'a> {
         }
 
         self.gate.0.send_modify(|state| state.running += 1);
-        scopeguard::guard(self.gate, |gate| {
+        DropGuard::new(self.gate, |gate| {
             gate.0.send_modify(|state| state.running -= 1);
         })
     }

@@ -1,6 +1,7 @@
 //! Finds the expected members by multicast DNS.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::DropGuard;
 
 use async_trait::async_trait;
 use health_core::integration::debug_as_sentence;
@@ -72,7 +73,7 @@ impl Mdns {
         let host = format!("{instance}.local.");
         let info = ServiceInfo::new(&domain, &instance, &host, (), 0, &[(ID, &*id)][..])?;
         // The shutdown withdraws the announcement, and ends the thread.
-        let daemon = scopeguard::guard(ServiceDaemon::new()?, |daemon| drop(daemon.shutdown()));
+        let daemon = DropGuard::new(ServiceDaemon::new()?, |daemon| drop(daemon.shutdown()));
         daemon.register(info.enable_addr_auto())?;
         let (sender, instances) = watch::channel(Instances::new());
         health.spawn(async move {

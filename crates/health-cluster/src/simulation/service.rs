@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::future::pending;
+use std::mem::DropGuard;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
@@ -314,8 +315,10 @@ impl Service {
         let process = process.upgrade().ok_or("the process has exited")?;
         let end = Instant::now() + job.length;
         self.record_start(&job);
-        scopeguard::defer!(if job.harms.contains(&Harm::Unready) {
-            process.db.set_healthy();
+        let _recover = DropGuard::new((), |()| {
+            if job.harms.contains(&Harm::Unready) {
+                process.db.set_healthy();
+            }
         });
         if !job.harms.is_empty() {
             work_until(Instant::now() + self.world.up_to(SECOND * 30), &round).await?;

@@ -1,5 +1,7 @@
 //! Calls of `join` and `leave` that are cancelled or fail.
 
+use std::assert_matches;
+
 use futures_util::FutureExt;
 use health_cluster::{JoinError, MemoryStore};
 use health_core::extension::Extension;
@@ -40,7 +42,7 @@ async fn a_join_that_fails_late_leaves_no_check_and_no_extension() {
         health.attach(name, Namesake).unwrap();
 
         let joined = builder(&health).join(MemoryStore::new()).await;
-        assert!(matches!(joined, Err(JoinError::Health(_))), "{name}");
+        assert_matches!(joined, Err(JoinError::Health(_)), "{name}");
         assert!(health.report().checks.is_empty(), "{name}");
         assert!(health.extension::<Namesake>().is_some(), "{name}");
 
@@ -55,7 +57,7 @@ async fn a_second_join_keeps_the_check_of_the_first() {
     let (health, _cluster) = join("a", &store).await;
 
     let joined = builder(&health).join(store).await;
-    assert!(matches!(joined, Err(JoinError::Health(_))));
+    assert_matches!(joined, Err(JoinError::Health(_)));
 
     sleep(LEASE).await;
     assert_healthy(&health);

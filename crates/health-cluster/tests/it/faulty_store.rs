@@ -1,6 +1,7 @@
 //! A store in memory that a test can break.
 
 use std::fmt;
+use std::mem::DropGuard;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
@@ -82,7 +83,7 @@ impl FaultyStore {
             (Fault::Unavailable, _) => Err(StoreError::Unavailable("connection refused".into())),
             (Fault::Panics, _) => panic!("a bug"),
             (Fault::LogsWhenDropped, _) => {
-                scopeguard::defer!(tracing::warn!("slow statement"));
+                let _log = DropGuard::new((), |()| tracing::warn!("slow statement"));
                 std::future::pending().await
             }
             (Fault::RefusesWrites, "put" | "delete") | (Fault::RefusesDeletes, "delete") => {

@@ -1,5 +1,6 @@
 //! Events, partitions and state digests.
 
+use std::assert_matches;
 use std::iter;
 use std::time::Duration;
 
@@ -58,10 +59,7 @@ async fn a_failover_sends_events_and_opens_no_incident() {
 async fn a_minority_has_no_leader_until_the_partition_heals() {
     let store = FaultyStore::default();
     let builder = |name| crate::builder(&node(name)).require_quorum();
-    assert!(matches!(
-        builder("a").join(store.clone()).await,
-        Err(JoinError::Size)
-    ));
+    assert_matches!(builder("a").join(store.clone()).await, Err(JoinError::Size));
 
     let a = builder("a")
         .size(3)

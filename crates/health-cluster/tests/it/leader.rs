@@ -1,6 +1,7 @@
 //! The leader is a member that can work.
 
 use std::future::pending;
+use std::mem::DropGuard;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -131,7 +132,7 @@ async fn the_lease_is_released_only_after_a_job_has_been_dropped() {
         let has_started = Arc::new(Notify::new());
         let started = Arc::clone(&has_started);
         let job = move |_, _| {
-            let destructor = scopeguard::guard((records.clone(), leases.clone()), read_lease_late);
+            let destructor = DropGuard::new((records.clone(), leases.clone()), read_lease_late);
             let started = Arc::clone(&started);
             async move {
                 let _destructor = destructor;

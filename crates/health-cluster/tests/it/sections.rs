@@ -1,5 +1,7 @@
 //! The tables of a cluster on the page.
 
+use std::assert_matches;
+
 use health_cluster::{Job, MemoryStore};
 use health_core::extension::Field;
 use health_core::integration::{Subject, extension_sections, timeline};
@@ -53,7 +55,7 @@ async fn each_kind_has_its_own_table_while_it_has_rows() {
         ("Jobs", "last success"),
     ] {
         let row = &table(health, title)[0];
-        assert!(matches!(field(row, name), Some(Field::Time(_))), "{row:?}");
+        assert_matches!(field(row, name), Some(Field::Time(_)), "{row:?}");
     }
 }
 

@@ -148,7 +148,7 @@ impl Redaction {
             .unwrap_or(rest_of(after, 1))
             .trim_start();
         // The `Debug` output of an option.
-        let value = value.strip_prefix("Some(").unwrap_or(value);
+        let value = value.trim_prefix("Some(");
         let start = text.len() - value.len();
         if let Some(quoted) = quoted_span(value) {
             return Some(start + quoted.start..start + quoted.end);

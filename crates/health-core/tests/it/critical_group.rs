@@ -1,5 +1,7 @@
 //! Groups whose status is the node's.
 
+use std::assert_matches;
+
 use health_core::{
     Aggregation, CheckExt, Error, Group, Health, NodeStatus, Outcome, Probe, ReporterSpec, Status,
     check_fn,
@@ -123,5 +125,5 @@ async fn the_name_is_that_of_a_check_and_cannot_be_listed_by_a_critical_group() 
     assert_eq!(taken, Err(Error::Taken("db".into())));
     let cycle = Group::listed("any", ["any", "db"]).aggregation(Aggregation::Any);
     health.register_group(cycle.critical()).unwrap();
-    assert!(matches!(health.start(), Err(Error::InvalidOption { .. })));
+    assert_matches!(health.start(), Err(Error::InvalidOption { .. }));
 }

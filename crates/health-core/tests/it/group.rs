@@ -1,5 +1,6 @@
 //! Groups and aggregations.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use health_core::{
@@ -39,10 +40,10 @@ async fn by_tag_and_by_list() {
         health.register_group(Group::tagged("storage", "x")),
         Err(Error::Taken("storage".into()))
     );
-    assert!(matches!(
+    assert_matches!(
         health.register_group(Group::tagged("not a name", "x")),
         Err(Error::InvalidName(_))
-    ));
+    );
 
     health.register(part("cache", Status::Degraded)).unwrap();
     health.register(part("queue", Status::Unhealthy)).unwrap();

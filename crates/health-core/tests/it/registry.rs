@@ -1,5 +1,6 @@
 //! Registers, replaces, disables and unregisters checks.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use health_core::{
@@ -40,15 +41,12 @@ fn a_refused_registration_changes_nothing() {
         db().named("two").description("d".repeat(513)),
     ] {
         let error = health.register(refused).unwrap_err();
-        assert!(
-            matches!(error, Error::InvalidName(_) | Error::InvalidOption { .. }),
-            "{error}"
-        );
+        assert_matches!(error, Error::InvalidName(_) | Error::InvalidOption { .. });
     }
-    assert!(matches!(
+    assert_matches!(
         health.register_reporter(ReporterSpec::new("c").heartbeat(secs(0))),
         Err(Error::InvalidOption { .. })
-    ));
+    );
 
     let unknown = Error::UnknownCheck("unknown".into());
     assert_eq!(health.unregister("unknown"), Err(unknown.clone()));

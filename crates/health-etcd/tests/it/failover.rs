@@ -1,5 +1,6 @@
 //! One bad member of three is not an outage.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use etcd_client::Client;
@@ -47,8 +48,9 @@ async fn assert_no_run_fails(checks: &[Monitored]) {
     for _ in 0..5 {
         for state in join_all(checks.iter().map(Monitored::run_now)).await {
             // A slow round trip degrades the key-value check.
-            assert!(
-                matches!(state.status(), CheckStatus::Healthy | CheckStatus::Degraded),
+            assert_matches!(
+                state.status(),
+                CheckStatus::Healthy | CheckStatus::Degraded,
                 "{state:?}"
             );
         }

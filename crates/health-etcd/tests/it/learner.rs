@@ -1,5 +1,6 @@
 //! A learner among the endpoints serves almost no request, but the other members do.
 
+use std::assert_matches;
 use std::future::ready;
 
 use etcd_client::MemberAddOptions;
@@ -69,8 +70,9 @@ async fn a_learner_is_skipped() {
         }
         let state = result(KeyValueCheck::new(EtcdKeyValue::connect(&both).unwrap())).await;
         // A slow round trip degrades the key-value check.
-        assert!(
-            matches!(state.status(), CheckStatus::Healthy | CheckStatus::Degraded),
+        assert_matches!(
+            state.status(),
+            CheckStatus::Healthy | CheckStatus::Degraded,
             "{state:?}"
         );
 
@@ -100,5 +102,5 @@ async fn a_learner_is_skipped() {
     });
     let store = EtcdStore::connect(&format!("{0},{0}", proxy.await), "shop").unwrap();
     let read = store.get("leader").await;
-    assert!(matches!(read, Err(StoreError::Refused(_))), "{read:?}");
+    assert_matches!(read, Err(StoreError::Refused(_)));
 }

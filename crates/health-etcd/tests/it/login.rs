@@ -1,5 +1,6 @@
 //! Authentication is enabled, disabled or changed while the clients run.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions};
@@ -45,7 +46,7 @@ async fn follows_the_server(mut admin: Client, source: impl Fn(&str) -> Connecti
     wrong_check.run_now().await;
     assert_failed_with(&*wrong_check.run_now().await, "authentication failed");
     let error = wrong_store.get("leader").await.unwrap_err();
-    assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+    assert_matches!(error, StoreError::Refused(_));
     assert!(
         error.to_string().contains("authentication failed"),
         "{error}"

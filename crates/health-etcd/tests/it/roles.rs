@@ -1,5 +1,6 @@
 //! The store and the check as a user who may do only what the documentation grants.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions, Permission};
@@ -57,7 +58,7 @@ async fn the_store_needs_only_its_role_and_renews_its_token() {
         .unwrap_err();
     for store in &stores {
         let written = store.put("count", None, b"").await;
-        assert!(matches!(written, Err(StoreError::Conflict)), "{written:?}");
+        assert_matches!(written, Err(StoreError::Conflict));
         assert_eq!(cluster::read_count(store).await, 20);
     }
 }
@@ -77,7 +78,7 @@ async fn a_refusal_names_its_remedy() {
             .put("leader", None, b"a")
             .await
             .unwrap_err();
-        assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+        assert_matches!(error, StoreError::Refused(_));
         assert!(error.to_string().contains(words), "{error}");
     }
 }

@@ -80,6 +80,8 @@ fn remove_stale(path: &Path, address: &Address) -> Result<(), BindError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use health_testkit::harness::until;
 
     use super::*;
@@ -94,7 +96,7 @@ mod tests {
         assert!(path.exists(), "a dead socket leaves its file");
 
         let (_listener, file) = bind(&path).unwrap();
-        assert!(matches!(bind(&path), Err(BindError::InUse { .. })));
+        assert_matches!(bind(&path), Err(BindError::InUse { .. }));
         drop(file);
         assert!(!path.exists(), "the file goes with its socket");
     }
@@ -104,7 +106,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("precious");
         std::fs::write(&path, "data").unwrap();
-        assert!(matches!(bind(&path), Err(BindError::NotASocket { .. })));
+        assert_matches!(bind(&path), Err(BindError::NotASocket { .. }));
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "data");
     }
 

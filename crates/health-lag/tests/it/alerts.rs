@@ -1,5 +1,6 @@
 //! The list of alerts and the subscription: both are bounded, and what is dropped is counted.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use health_core::CheckStatus;
@@ -82,8 +83,7 @@ async fn each_alert_is_one_line_at_its_level_and_the_check_adds_none() {
         let mut lines = log.lines_with(fact);
         // The node's own status is another event.
         lines.retain(|line| !line.contains("the node is"));
-        assert!(
-            matches!(&lines[..], [line] if line.contains(level)),
+        assert_matches!(&lines[..], [line] if line.contains(level),
             "{}",
             log.text()
         );

@@ -1,5 +1,6 @@
 //! Acting on the lag of a real standby.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use health_core::Health;
@@ -102,7 +103,7 @@ async fn reads_see_their_writes_and_a_paused_standby_stops_the_writer() {
     }
     assert!(proven.followers_within(limit).unwrap().is_empty());
     let result = throttle.clone().timeout(Duration::ZERO).ready().await;
-    assert!(matches!(result, Err(WaitError::Timeout(_))), "{result:?}");
+    assert_matches!(result, Err(WaitError::Timeout(_)));
     run(&reader, "SELECT pg_wal_replay_resume()").await;
     throttle.ready().await.unwrap();
 
@@ -127,10 +128,7 @@ async fn a_backfill_runs_if_no_standby_is_required_and_fails_without_the_privile
         .timeout(WAIT_LIMIT)
         .ready()
         .await;
-    assert!(
-        matches!(&result, Err(WaitError::Source(message)) if message.contains("pg_monitor")),
-        "{result:?}"
-    );
+    assert_matches!(&result, Err(WaitError::Source(message)) if message.contains("pg_monitor"));
     end(standby);
     end(primary);
 }
@@ -160,10 +158,7 @@ async fn a_delayed_paused_or_dead_standby_is_reported_without_a_timeout() {
     let position = write_position(admin(primary.port).await).await.unwrap();
     let fails_at_once = async |words: &str| {
         let result = follower.wait_for(position, Duration::ZERO).await;
-        assert!(
-            matches!(&result, Err(WaitError::Unavailable(message)) if message.contains(words)),
-            "{result:?}"
-        );
+        assert_matches!(&result, Err(WaitError::Unavailable(message)) if message.contains(words));
     };
     eventually("a standstill", || {
         follower

@@ -1,5 +1,6 @@
 //! One bad host, address or connection is not an outage.
 
+use std::assert_matches;
 use std::net::{Ipv6Addr, TcpListener};
 use std::time::Duration;
 
@@ -37,7 +38,7 @@ async fn connections_leave_a_standby_when_the_address_moves() {
             store.get(LEADER).await.unwrap_err(),
             store.put("a", None, b"").await.unwrap_err(),
         ] {
-            assert!(matches!(error, StoreError::Unavailable(_)), "{error:?}");
+            assert_matches!(error, StoreError::Unavailable(_));
             assert!(error.to_string().contains("standby"), "{error}");
         }
 

@@ -1,5 +1,7 @@
 //! Addresses as people type them.
 
+use std::assert_matches;
+
 use health_lag::{Expected, LagSource as _};
 use health_postgres::PostgresCheck;
 use health_postgres::lag::PostgresStandby;
@@ -53,6 +55,6 @@ async fn white_space_around_an_address_is_ignored() {
 fn white_space_around_the_name_of_a_standby_is_ignored() {
     for name in padded("db-2") {
         let source = PostgresStandby::connect(name, "postgres://app@db").unwrap();
-        assert!(matches!(source.expected(), Expected::Named(name) if name == "db-2"));
+        assert_matches!(source.expected(), Expected::Named(name) if name == "db-2");
     }
 }

@@ -1,5 +1,6 @@
 //! Situations that operators report, from real servers to the monitor's check.
 
+use std::assert_matches;
 use std::fs;
 use std::process::Command;
 use std::sync::Arc;
@@ -457,8 +458,7 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
     replacement.kill();
     both_report(Unhealthy, "1 of 2 required").await;
     let alert = "1 of 2 required; walreceiver left";
-    assert!(
-        matches!(&alerts()[..], [only] if only.contains(alert)),
+    assert_matches!(&alerts()[..], [only] if only.contains(alert),
         "{:?}",
         alerts()
     );

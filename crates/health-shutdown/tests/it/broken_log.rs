@@ -2,6 +2,8 @@
 //!
 //! Each test runs in a separate process, because it installs the global subscriber.
 
+use std::assert_matches;
+
 use health_core::{CheckExt, check_fn};
 use health_shutdown::{Reason, Worker};
 use health_testkit::harness::{alone, until};
@@ -29,10 +31,7 @@ fn the_panic_of_our_line_does_not_count_for_on_panic() {
         // The first panic that counts is the reason.
         tokio::spawn(async { panic!("a bug") }).await.unwrap_err();
         let reason = shutdown.announced().await;
-        assert!(
-            matches!(&reason, Reason::Panic(text) if text.starts_with("a bug")),
-            "{reason}"
-        );
+        assert_matches!(&reason, Reason::Panic(text) if text.starts_with("a bug"));
     }
     alone(
         "broken_log::the_panic_of_our_line_does_not_count_for_on_panic",

@@ -1,5 +1,7 @@
 //! `Shutdown::fail` stops the servers at once, and gives exit code 70.
 
+use std::assert_matches;
+
 use health_core::integration::extension_json;
 use health_core::{Outcome, Probe, ReporterSpec};
 use health_shutdown::{Phase, Reason, Shutdown};
@@ -32,7 +34,7 @@ async fn a_fatal_error_asks_no_guard_and_is_logged_but_not_served() {
 
     let report = shutdown.run().await;
     assert_eq!((report.exit_code(), counter(&health, "vetoes")), (70, 0));
-    assert!(matches!(&report.reason, Reason::Fatal(text) if text.ends_with(REDACTED)));
+    assert_matches!(&report.reason, Reason::Fatal(text) if text.ends_with(REDACTED));
     let log = read_until(&lines, "shutting down");
     assert_one_line(&lines_with_the_error(&log), &["ERROR", REDACTED]);
 }

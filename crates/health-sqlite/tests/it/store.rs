@@ -1,5 +1,6 @@
 //! The store of a cluster: the suite of every store, and members that are processes.
 
+use std::assert_matches;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -59,7 +60,7 @@ async fn processes_lose_no_update() {
 #[tokio::test]
 async fn a_store_that_others_do_not_see_is_refused() {
     let memory = SqliteStore::open(":memory:", "shop").await;
-    assert!(matches!(memory, Err(StoreError::Refused(_))), "{memory:?}");
+    assert_matches!(memory, Err(StoreError::Refused(_)));
     let directory = TempDir::new().unwrap();
     let path = directory.path().join("cluster.db");
     let store = SqliteStore::open(&path, "shop").await.unwrap();
@@ -67,7 +68,7 @@ async fn a_store_that_others_do_not_see_is_refused() {
     let _other = SqliteStore::open(&path, "shop").await.unwrap();
     let write = store.put("leader", None, b"a").await.map(|_| ());
     for result in [store.list("").await.map(|_| ()), write] {
-        assert!(matches!(result, Err(StoreError::Refused(_))), "{result:?}");
+        assert_matches!(result, Err(StoreError::Refused(_)));
     }
 }
 
@@ -105,7 +106,7 @@ async fn a_lock_that_is_kept_stops_only_writes() {
         records = store.list("") => assert!(records.unwrap().is_empty()),
     }
     let error = write.await.unwrap_err();
-    assert!(matches!(error, StoreError::Unavailable(_)), "{error}");
+    assert_matches!(error, StoreError::Unavailable(_));
     assert!(error.to_string().contains("is locked"), "{error}");
     lock.rollback().await.unwrap();
     store.put("leader", None, b"a").await.unwrap();
@@ -180,7 +181,7 @@ fn a_read_only_file_is_refused() {
             let opened = SqliteStore::open(&path, "shop").await;
             run_command(Command::new("umount").arg("--lazy").arg(&path));
             let error = opened.unwrap_err();
-            assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+            assert_matches!(error, StoreError::Refused(_));
             assert!(error.to_string().contains("readonly database"), "{error}");
         });
     });
@@ -203,7 +204,7 @@ async fn execute(path: &Path, sql: &'static str) {
 
 #[track_caller]
 fn assert_needs_a_separate_file(error: &StoreError) {
-    assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+    assert_matches!(error, StoreError::Refused(_));
     assert!(error.to_string().contains("a separate file"), "{error}");
 }
 

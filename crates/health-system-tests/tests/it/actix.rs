@@ -2,6 +2,7 @@
 
 mod recipes;
 
+use std::assert_matches;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -64,7 +65,7 @@ async fn expect(mut stream: TcpStream, expected: &str) {
     while !String::from_utf8_lossy(&response).contains(expected) {
         let read = timeout(WAIT_LIMIT, stream.read_buf(&mut response)).await;
         let response = String::from_utf8_lossy(&response);
-        assert!(matches!(read, Ok(Ok(1..))), "no {expected:?}: {response}");
+        assert_matches!(read, Ok(Ok(1..)), "no {expected:?}: {response}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! A cluster compacts its own history, keeps that of other clients, and never fills the quota.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions, GetOptions, Txn, TxnOp};
@@ -281,7 +282,7 @@ async fn a_user_who_cannot_see_all_keys_does_not_compact_but_stops_writing() {
     let store = open(&format!("shop:secret@{endpoint}"));
     store.reclaim_space(true).await.unwrap();
     let error = store.put("leader", None, b"").await.unwrap_err();
-    assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+    assert_matches!(error, StoreError::Refused(_));
     assert!(error.to_string().contains(SETTING), "{error}");
     assert!(is_readable(&root, 1).await);
 }

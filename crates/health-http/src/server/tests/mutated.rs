@@ -3,6 +3,7 @@
 //!
 //! `cargo xtask soak` runs the same with a million.
 
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::panic;
@@ -170,8 +171,9 @@ fn read_responses(connection: Client, sent: &[u8], tally: &mut Tally) {
     let received = connection.read_to_end();
     for status in statuses(&received) {
         let class = usize::from(status / 100);
-        assert!(
-            matches!(status, 100 | 200 | 400..=499),
+        assert_matches!(
+            status,
+            100 | 200 | 400..=499,
             "{status} to {}",
             sent.escape_ascii()
         );

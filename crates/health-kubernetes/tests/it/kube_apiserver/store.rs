@@ -1,5 +1,6 @@
 //! The store: conformance, permissions, and other objects in its namespace.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use health_cluster::{Store, StoreError};
@@ -21,10 +22,10 @@ async fn exercise(store: &dyn Store, prefix: &str) -> Result<(), StoreError> {
     let old = store.put(&key, None, b"\xff").await?;
     assert_eq!(store.get(&key).await?.unwrap().value, b"\xff");
     let new = store.put(&key, Some(&old), b"text").await?;
-    assert!(matches!(
+    assert_matches!(
         store.put(&key, Some(&old), b"text").await,
         Err(StoreError::Conflict)
-    ));
+    );
     assert_eq!(store.list(prefix).await?[&key].value, b"text");
     store.delete(&key, &new).await
 }
@@ -101,6 +102,6 @@ metadata:
 
 #[track_caller]
 fn assert_refused(error: &StoreError, words: &str) {
-    assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+    assert_matches!(error, StoreError::Refused(_));
     assert!(error.to_string().contains(words), "{error}");
 }

@@ -1,5 +1,6 @@
 //! Slots whose subscriber is named: reads need every published table, and a subscriber's response.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -25,7 +26,7 @@ async fn assert_unreadable(pair: &Pair, watched: &Watched, slot: &str, words: &s
     confirmed.unwrap();
 
     let result = follower.wait_for(position, Duration::from_millis(50)).await;
-    assert!(matches!(result, Err(WaitError::Timeout(_))), "{result:?}");
+    assert_matches!(result, Err(WaitError::Timeout(_)));
     assert!(!is_routed_to(watched, slot));
 }
 

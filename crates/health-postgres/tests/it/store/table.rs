@@ -1,5 +1,7 @@
 //! The creation of the table harms no subscriber, and grants nothing to visitors.
 
+use std::assert_matches;
+
 use health_cluster::keys::LEADER;
 use health_cluster::{Cluster, Store, StoreError};
 use health_core::Health;
@@ -63,7 +65,7 @@ async fn a_table_that_would_be_published_needs_the_migration() {
 
     for store in all_stores(publisher.port).chain(all_stores(pooler.port)) {
         let error = store.put(LEADER, None, b"").await.unwrap_err();
-        assert!(matches!(error, StoreError::Refused(_)), "{error:?}");
+        assert_matches!(error, StoreError::Refused(_));
         assert!(error.to_string().contains("a publication"), "{error}");
     }
     run(&on_publisher, "INSERT INTO orders VALUES (1)").await;

@@ -1,6 +1,8 @@
 //! The rules of alerts and their tests: each alert has a test in which it fires and one in which it
 //! does not.
 
+use std::assert_matches;
+
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -95,10 +97,6 @@ fn every_alert_has_annotations_and_a_severity() {
             assert!(text.is_some_and(|text| !text.is_empty()), "{}", name(rule));
         }
         let severity = rule["labels"]["severity"].as_str();
-        assert!(
-            matches!(severity, Some("critical" | "warning")),
-            "{}",
-            name(rule)
-        );
+        assert_matches!(severity, Some("critical" | "warning"), "{}", name(rule));
     }
 }
