@@ -12,7 +12,8 @@ use std::{env, io};
 
 use axum::{Router, routing::get};
 use health_core::Health;
-use health_core::integration::{HumanDuration, duration};
+use health_core::integration::duration;
+use health_core::integration::util::HumanDuration;
 use health_http::HealthService;
 use health_shutdown::Shutdown;
 use tokio::net::TcpListener;

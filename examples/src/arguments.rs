@@ -8,7 +8,7 @@ use std::path::Path;
 
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use health_core::integration::MASK;
+use health_core::integration::util::MASK;
 
 /// More than a token, a key or a certificate chain takes.
 const MAX_FILE_BYTES: usize = 1 << 20;

@@ -82,14 +82,12 @@ fn run(task: Task) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::assert_matches;
-
     use super::*;
 
     #[test]
     fn flags_are_passed_to_the_benchmarks() {
         let given = ["--help", "idle", "--quick"];
         let task = Task::try_parse_from(["xtask", "bench"].iter().chain(&given));
-        assert_matches!(task, Ok(Task::Bench { arguments }) if arguments == given);
+        assert!(matches!(task, Ok(Task::Bench { arguments }) if arguments == given));
     }
 }

@@ -44,7 +44,7 @@ use std::time::Duration;
 
 use health_connection::Validation;
 use health_connection::limits::{HumanNumber, StatusLimits};
-use health_core::integration::HumanDuration;
+use health_core::integration::util::HumanDuration;
 use health_core::{BoxError, Outcome, Registration, Status, blocking_fn, check_fn};
 
 use crate::validation::Validated;

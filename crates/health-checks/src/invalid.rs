@@ -1,6 +1,6 @@
 //! The error for connection settings that cannot be used.
 
-use health_core::integration::{debug_as_sentence, truncate};
+use health_core::integration::util::{debug_as_sentence, truncate};
 use thiserror::Error;
 
 const MAX_PROBLEM_BYTES: usize = 512;

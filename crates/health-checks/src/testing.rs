@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
 use health_core::BoxError;
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::distributed::{KeyValue, Messages, PubSub};

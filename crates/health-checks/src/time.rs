@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use health_connection::Resolver;
 use health_connection::limits::StatusLimits;
 use health_core::integration::text::trim;
-use health_core::integration::{HumanDuration, lock};
+use health_core::integration::util::{HumanDuration, lock};
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 
 use self::history::History;

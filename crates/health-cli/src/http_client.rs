@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use health_checks::http::client::{self, BufferedResponse};
 use health_checks::tls::Tls;
-use health_core::integration::HumanDuration;
 use health_core::integration::text::{BYTE_ORDER_MARK, trim};
+use health_core::integration::util::HumanDuration;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{ClientBuilder, Method, Request, Url};
 

@@ -1,6 +1,6 @@
 //! Prepares a server's text for one line of a terminal.
 
-use health_core::integration::breaks_line;
+use health_core::integration::util::breaks_line;
 
 /// Removes line breaks and control characters from `text`, and truncates it to `max_chars`.
 pub(crate) fn one_line(text: &str, max_chars: usize) -> String {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_core::CheckStatus;
 use health_core::extension::{Extension, Guard, Metric, Section};
-use health_core::integration::ExtensionState;
+use health_core::integration::extensions::ExtensionState;
 use serde_json::Value;
 
 use crate::sections;

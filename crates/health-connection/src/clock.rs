@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use health_core::CheckContext;
-use health_core::integration::{REPORT_TIME_DIVISOR, millis};
+use health_core::integration::checks::REPORT_TIME_DIVISOR;
+use health_core::integration::util::millis;
 
 /// The monotonic clock. A paused runtime pauses it.
 #[allow(clippy::disallowed_methods, reason = "the clock is read here")]

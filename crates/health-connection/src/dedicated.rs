@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 
 use self::state::{Action, Connection, Event, State};
 use crate::clock;

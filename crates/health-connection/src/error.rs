@@ -8,7 +8,8 @@ use std::io;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use health_core::integration::{HumanDuration, debug_as_sentence, timeout_after_silence};
+use health_core::integration::checks::timeout_after_silence;
+use health_core::integration::util::{HumanDuration, debug_as_sentence};
 use health_core::{BoxError, Outcome};
 
 use tokio::time::timeout_at;

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use health_core::integration::to_f64;
+use health_core::integration::util::to_f64;
 use health_core::{Outcome, Status};
 
 use crate::limits::{StatusLimits, percent};

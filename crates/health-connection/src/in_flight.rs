@@ -6,7 +6,7 @@
 
 use std::io;
 
-use health_core::integration::{catch, catch_panic, spawn_thread};
+use health_core::integration::util::{catch, catch_panic, spawn_thread};
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -124,7 +124,7 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use health_core::integration::is_isolated;
+    use health_core::integration::util::is_isolated;
     use tokio::sync::Semaphore;
     use tokio::time::{sleep, timeout};
 

@@ -32,7 +32,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use health_core::integration::{catch_panic, lock};
+use health_core::integration::util::{catch_panic, lock};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout, timeout_at};
@@ -388,7 +388,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
     use async_trait::async_trait;
-    use health_core::integration::is_isolated;
+    use health_core::integration::util::is_isolated;
 
     use super::*;
     use crate::error::within;

@@ -7,7 +7,7 @@ use std::{fmt, io, iter};
 
 use futures_util::future::select_all;
 use health_core::BoxError;
-use health_core::integration::error_chain;
+use health_core::integration::util::error_chain;
 use tokio::sync::Mutex;
 
 use crate::error::{ErrorKind, ServerError, Stage, within};

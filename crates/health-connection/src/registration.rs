@@ -1,6 +1,6 @@
 //! The defaults of the checks of servers.
 
-use health_core::integration::checks_server;
+use health_core::integration::checks::checks_server;
 use health_core::{Check, CheckExt, Registration};
 
 /// Creates a registration with the defaults of the built-in server checks.

@@ -6,7 +6,8 @@
 use std::mem::replace;
 use std::time::{Duration, Instant};
 
-use health_core::integration::{Redaction, emit};
+use health_core::integration::emit;
+use health_core::integration::util::Redaction;
 
 use crate::error::ServerError;
 

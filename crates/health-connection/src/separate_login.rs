@@ -85,7 +85,7 @@ impl fmt::Debug for SeparateLogin {
 
 #[cfg(test)]
 mod tests {
-    use health_core::integration::is_isolated;
+    use health_core::integration::util::is_isolated;
 
     use super::*;
     use crate::ErrorKind;

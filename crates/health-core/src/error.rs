@@ -61,7 +61,7 @@ macro_rules! __debug_as_sentence {
     ($error:ty) => {
         impl ::std::fmt::Debug for $error {
             fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
-                f.write_str(&$crate::integration::error_chain(self))
+                f.write_str(&$crate::integration::util::error_chain(self))
             }
         }
     };

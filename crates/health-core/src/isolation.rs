@@ -10,7 +10,7 @@ use std::task::Poll;
 /// Awaits the future that `make` returns; a panic in either is an error with its message.
 ///
 /// For user code that is not a check, such as a source that is polled. While it runs,
-/// [`is_isolated`](crate::integration::is_isolated) is true. It has no timeout. Cancel safe if the
+/// [`is_isolated`](crate::integration::util::is_isolated) is true. It has no timeout. Cancel safe if the
 /// future is.
 ///
 /// # Errors
@@ -21,8 +21,8 @@ use std::task::Poll;
 ///
 /// ```
 /// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
-/// assert_eq!(health_core::integration::catch_panic(|| async { 7 }).await, Ok(7));
-/// let panics = health_core::integration::catch_panic(|| async { panic!("no such table") }).await;
+/// assert_eq!(health_core::integration::util::catch_panic(|| async { 7 }).await, Ok(7));
+/// let panics = health_core::integration::util::catch_panic(|| async { panic!("no such table") }).await;
 /// assert_eq!(panics, Err::<(), _>("no such table".to_owned()));
 /// # });
 /// # Ok::<(), std::io::Error>(())
@@ -57,7 +57,7 @@ thread_local! {
 /// # Examples
 ///
 /// ```
-/// assert!(!health_core::integration::is_isolated());
+/// assert!(!health_core::integration::util::is_isolated());
 /// ```
 pub fn is_isolated() -> bool {
     // An error means that the thread is ending, so it runs no check.

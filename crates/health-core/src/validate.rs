@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::error::Error;
-use crate::integration::HumanDuration;
+use crate::human_duration::HumanDuration;
 use crate::model::spec::{MAX_DESCRIPTION, MAX_HISTORY, MAX_NAME, MAX_TAGS, Spec};
 use crate::model::status::{Impact, Probe};
 use crate::sanitize::redact::Redaction;

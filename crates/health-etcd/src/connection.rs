@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use etcd_client::{Client, ConnectOptions, Error, GetOptions, GetResponse};
 use health_checks::InvalidSettings;
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 use tokio::sync::OnceCell;
 
 use crate::channel::{Connector, HostResolver, Transport};

@@ -7,7 +7,7 @@ use etcd_client::{GetOptions, LeaseGrantOptions, PutOptions};
 use health_checks::InvalidSettings;
 use health_checks::distributed::KeyValue;
 use health_core::BoxError;
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 
 use crate::connection::ConnectionSource;
 use crate::error::{adapter_error, is_existing_lease, is_not_found};

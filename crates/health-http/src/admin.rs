@@ -44,7 +44,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use health_core::integration::{debug_as_sentence, pem};
+use health_core::integration::pem;
+use health_core::integration::util::debug_as_sentence;
 use health_core::{BoxError, Health};
 use hyper::service::service_fn;
 use tokio_rustls::rustls::ServerConfig;

@@ -20,7 +20,9 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, Weak};
 
-use health_core::integration::{HumanDuration, ServerStop, emit, lock};
+use health_core::integration::emit;
+use health_core::integration::requests::ServerStop;
+use health_core::integration::util::{HumanDuration, lock};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 

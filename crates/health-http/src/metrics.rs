@@ -47,8 +47,9 @@ use std::time::{Duration, SystemTime};
 use std::{io, thread};
 
 use health_core::extension::{Metric, MetricSample};
+use health_core::integration::extensions::extension_metrics;
 use health_core::integration::peek;
-use health_core::integration::{WeakHealth, extension_metrics, spawn_thread, to_f64};
+use health_core::integration::util::{WeakHealth, spawn_thread, to_f64};
 use health_core::model::{Cause, ReadinessOverride};
 use health_core::{CheckState, Health, NodeStatus, Probe, Report, Status};
 use tokio::runtime::Handle;

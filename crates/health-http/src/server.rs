@@ -20,7 +20,7 @@ use std::future::Future;
 use std::io;
 use std::sync::mpsc;
 
-use health_core::integration::spawn_thread;
+use health_core::integration::util::spawn_thread;
 use http::{Request, Response};
 use hyper::body::Incoming;
 use hyper::service::Service;

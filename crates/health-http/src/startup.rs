@@ -1,7 +1,8 @@
 //! Refuses the application's requests until its startup tasks have succeeded.
 
 use health_core::Health;
-use health_core::integration::{HealthResponse, startup_gate};
+use health_core::integration::requests::HealthResponse;
+use health_core::integration::shutdown::startup_gate;
 use http::header::{HeaderValue, RETRY_AFTER};
 use http::{Response, StatusCode};
 

@@ -10,7 +10,7 @@ use ::tonic::body::Body;
 use ::tonic::service::Routes;
 use ::tonic::transport::server::{Router, Server};
 use bytes::Bytes;
-use health_core::integration::ServerStop;
+use health_core::integration::requests::ServerStop;
 use health_core::{BoxError, Health};
 use http::{Request, Response};
 use http_body_util::BodyExt as _;

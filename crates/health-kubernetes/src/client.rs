@@ -1,7 +1,7 @@
 //! Creates a client of the API server.
 
 use health_checks::{InvalidSettings, tls};
-use health_core::integration::{Redaction, error_chain};
+use health_core::integration::util::{Redaction, error_chain};
 use kube::config::KubeconfigError;
 use kube::{Client, Config};
 

@@ -1,6 +1,6 @@
 //! The error of a monitor and its followers.
 
-use health_core::integration::debug_as_sentence;
+use health_core::integration::util::debug_as_sentence;
 
 /// The error of creating a monitor, registering a follower, starting a poller or pushing a sample.
 ///

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use health_core::integration::lock;
 use health_core::integration::text::trim;
+use health_core::integration::util::lock;
 use tokio::sync::broadcast::Receiver;
 
 use crate::alert::Alert;

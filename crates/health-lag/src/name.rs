@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use health_core::integration::Redaction;
 use health_core::integration::text::trim;
+use health_core::integration::util::Redaction;
 
 use crate::error::LagError;
 

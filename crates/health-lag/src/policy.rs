@@ -5,7 +5,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::integration::HumanDuration;
+use health_core::integration::util::HumanDuration;
 
 use crate::name::valid_name;
 use crate::options::LagOptions;

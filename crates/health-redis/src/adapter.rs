@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use health_checks::distributed::Warning;
 use health_connection::{ErrorKind, RejectedLogins, ServerError};
 use health_core::BoxError;
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 
 use crate::NAME;
 use crate::connection::ConnectionSource;

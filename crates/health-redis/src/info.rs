@@ -1,7 +1,7 @@
 //! Reads what the server answers to `INFO`.
 
 use health_connection::{DatabaseRole, ErrorKind, ServerError};
-use health_core::integration::to_f64;
+use health_core::integration::util::to_f64;
 use redis::{FromRedisValue, InfoDict};
 
 use crate::connection::ConnectionSource;

@@ -33,8 +33,8 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_connection::{ErrorKind, ServerError, Stage, within};
-use health_core::integration::lock;
 use health_core::integration::text::trim;
+use health_core::integration::util::lock;
 use health_lag::{
     Expected, FollowerReading, LagSource, Position, Readings, Sample, SourceError, query_leader,
 };

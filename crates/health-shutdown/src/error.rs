@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use health_core::integration::{HumanDuration, error_chain};
+use health_core::integration::util::{HumanDuration, error_chain};
 use health_core::model::Phase;
 use health_core::worker::TaskOutput;
 
@@ -80,7 +80,7 @@ pub enum Error {
     Systemd(io::Error),
 }
 
-health_core::integration::debug_as_sentence!(Error);
+health_core::integration::util::debug_as_sentence!(Error);
 
 /// The result of a task, with its error as text. Displaying an error runs user code, so call this
 /// where panics are caught.

@@ -4,7 +4,8 @@ use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use health_core::extension::{Extension, Metric};
-use health_core::integration::{ExtensionState, lock, to_f64};
+use health_core::integration::extensions::ExtensionState;
+use health_core::integration::util::{lock, to_f64};
 use health_core::model::Phase;
 
 use crate::report::ShutdownReport;

@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health_core::integration::{spawn_thread, truncate};
+use health_core::integration::util::{spawn_thread, truncate};
 
 use crate::progress::ShutdownProgress;
 

@@ -4,7 +4,8 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use health_core::integration::{HumanDuration, Redaction, Stopping, lock, truncate};
+use health_core::integration::extensions::Stopping;
+use health_core::integration::util::{HumanDuration, Redaction, lock, truncate};
 use health_core::model::Phase;
 use tokio::task;
 

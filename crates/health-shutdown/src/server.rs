@@ -8,7 +8,9 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use health_core::integration::{ServerStop, catch_panic, emit};
+use health_core::integration::emit;
+use health_core::integration::requests::ServerStop;
+use health_core::integration::util::catch_panic;
 use health_core::model::Phase;
 use health_core::worker::TaskOutput;
 use tokio::runtime::Handle;

@@ -2,7 +2,9 @@
 
 use std::sync::{Arc, Weak};
 
-use health_core::integration::{catch_panic, emit, lock, startup_gate};
+use health_core::integration::emit;
+use health_core::integration::shutdown::startup_gate;
+use health_core::integration::util::{catch_panic, lock};
 use health_core::worker::TaskOutput;
 use health_core::{Reporter, ReporterSpec};
 use tokio::runtime::Handle;

@@ -13,7 +13,8 @@ use std::sync::Mutex;
 use std::time::Duration;
 use std::{env, io, process};
 
-use health_core::integration::{lock, peek};
+use health_core::integration::peek;
+use health_core::integration::util::lock;
 use health_core::model::Phase;
 use health_core::{Health, Probe};
 

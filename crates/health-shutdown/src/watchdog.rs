@@ -20,7 +20,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use health_core::integration::spawn_thread;
+use health_core::integration::util::spawn_thread;
 
 use crate::clock;
 

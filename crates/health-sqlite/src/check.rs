@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use health_connection::{ErrorKind, InFlight, Progress, ServerError, Stage, timed, within};
-use health_core::integration::{HumanDuration, Resource, holds_resource, lock};
+use health_core::integration::checks::{Resource, holds_resource};
+use health_core::integration::util::{HumanDuration, lock};
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration};
 use sqlx::{Error, SqliteConnection, query_scalar};
 

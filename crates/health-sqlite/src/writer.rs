@@ -12,7 +12,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
-use health_core::integration::spawn_thread;
+use health_core::integration::util::spawn_thread;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use health_cluster::{Cluster, Record, Records, Store, StoreError, Version};
-use health_core::integration::extension_command;
+use health_core::integration::extensions::extension_command;
 use health_core::{Health, ReporterSpec};
 use serde_json::json;
 use tokio::task::JoinSet;

@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, MutexGuard};
 
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 
 /// Keeps other tests that need many files waiting, so that the limit has to suffice for only one of
 /// them.

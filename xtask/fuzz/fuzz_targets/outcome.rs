@@ -4,7 +4,7 @@
 //! The wire has targets of its own.
 #![no_main]
 
-use health_core::{Health, Outcome, ReporterSpec, Status, integration::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE}};
+use health_core::{Health, Outcome, ReporterSpec, Status, integration::util::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE}};
 use libfuzzer_sys::fuzz_target;
 use serde_json::{Map, Value};
 

@@ -3,7 +3,7 @@
 //! What else counts as a secret has its tables beside the code.
 #![no_main]
 
-use health_core::integration::{MASK, Redaction};
+use health_core::integration::util::{MASK, Redaction};
 use libfuzzer_sys::fuzz_target;
 
 /// Of characters that end no value, and in no libFuzzer dictionary.

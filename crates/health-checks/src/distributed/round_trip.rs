@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use health_connection::Validation;
 use health_connection::limits::StatusLimits;
-use health_core::integration::{HumanDuration, millis};
+use health_core::integration::util::{HumanDuration, millis};
 use health_core::{BoxError, CheckContext, Outcome, Status};
 use tokio::time::timeout_at;
 

@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use health_core::integration::{lock, spawn_thread};
+use health_core::integration::util::{lock, spawn_thread};
 use tokio::runtime::{self, Handle};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;

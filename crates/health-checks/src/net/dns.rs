@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use health_connection::limits::StatusLimits;
 use health_connection::{Resolver, require};
 use health_core::integration::text::trim;
-use health_core::integration::to_f64;
+use health_core::integration::util::to_f64;
 use health_core::{BoxError, Check, CheckContext, CheckExt, Outcome, Registration, Status};
 
 use super::connect::{deadline, failed, resolve};

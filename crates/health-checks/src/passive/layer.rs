@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use health_core::integration::HealthResponse;
+use health_core::integration::requests::HealthResponse;
 use http::Response;
 use tower_layer::Layer;
 use tower_service::Service;

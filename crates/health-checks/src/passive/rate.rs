@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use health_connection::limits::{FRACTIONS, HumanNumber, StatusLimits, fine_percent};
 use health_connection::{Validation, require};
 use health_core::extension::Extension;
-use health_core::integration::{ExtensionState, HumanDuration, RequestStats, lock, millis, to_f64};
+use health_core::integration::extensions::{ExtensionState, RequestStats};
+use health_core::integration::util::{HumanDuration, lock, millis, to_f64};
 use health_core::{CheckExt, Error, Health, Outcome, Registration, Status, check_fn};
 
 use super::sliding_window::{SampleStats, SlidingWindow};

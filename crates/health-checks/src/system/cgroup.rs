@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use health_core::integration::to_f64;
+use health_core::integration::util::to_f64;
 
 use super::mountinfo::MountInfo;
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use health_connection::Validation;
 use health_connection::limits::{FRACTIONS, HumanNumber, StatusLimits, percent};
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 use health_core::{CheckExt, Outcome, Registration};
 
 use super::cgroup::{self, GroupCpuTime};

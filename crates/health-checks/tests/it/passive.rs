@@ -6,7 +6,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use health_checks::passive::{RateCheck, RateRecorder};
-use health_core::integration::{HealthResponse, extension_state};
+use health_core::integration::extensions::extension_state;
+use health_core::integration::requests::HealthResponse;
 use health_core::{CheckStatus, Health, Impact, Registration, Status, model::Kind};
 use http::Response;
 use tokio::time::{sleep, timeout};

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use health_core::integration::breaks_line;
+use health_core::integration::util::breaks_line;
 use serde_json::value::RawValue;
 use serde_json::{from_str, to_string_pretty};
 

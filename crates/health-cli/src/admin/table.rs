@@ -3,7 +3,7 @@
 use std::slice;
 use std::time::Duration;
 
-use health_core::integration::HumanDuration;
+use health_core::integration::util::HumanDuration;
 use serde_json::Value;
 
 use super::result::{CommandResult, escape};

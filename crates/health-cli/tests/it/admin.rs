@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use health_cluster::{Cluster, MemoryStore, Store};
 use health_core::extension::{self, Extension, Field, Role};
-use health_core::integration::extension_sections;
+use health_core::integration::extensions::extension_sections;
 use health_core::{Health, Probe};
 use health_http::admin::{AdminError, AdminServer};
 use health_postgres::PostgresStore;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use health_core::integration::Summary;
+use health_core::integration::extensions::Summary;
 use health_core::integration::heads::Heads;
 use ring::hmac;
 use serde::{Deserialize, Serialize};

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use futures_util::TryFutureExt;
 use health_core::extension::{Command, CommandError, Extension, Role, Section};
+use health_core::integration::extensions::{AuditLog, MaintenanceRequest, Summary};
 use health_core::integration::json::Timestamp;
-use health_core::integration::{AuditLog, MaintenanceRequest, Summary};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

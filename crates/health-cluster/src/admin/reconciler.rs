@@ -6,7 +6,8 @@ use std::mem::DropGuard;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::integration::{MaintenanceRequest, forbid_restart};
+use health_core::integration::cluster::forbid_restart;
+use health_core::integration::extensions::MaintenanceRequest;
 use health_core::{Error, Health, ReporterSpec};
 use tokio::time::{sleep, timeout};
 

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use health_core::integration::{Summary, lock, truncate};
+use health_core::integration::extensions::Summary;
+use health_core::integration::util::{lock, truncate};
 use tokio::sync::Notify;
 
 use super::chain::{Action, AuditKey};

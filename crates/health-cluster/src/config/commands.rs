@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::TryFutureExt;
 use health_core::extension::{Command, CommandError, Field, Metric, Role, Row};
-use health_core::integration::Summary;
+use health_core::integration::extensions::Summary;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

@@ -5,7 +5,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use health_core::integration::{HumanDuration, catch_panic, spawn_thread};
+use health_core::integration::util::{HumanDuration, catch_panic, spawn_thread};
 use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;

@@ -4,10 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use health_core::integration::cluster::record_leader_change;
 #[cfg(feature = "admin")]
-use health_core::integration::Summary;
+use health_core::integration::extensions::Summary;
 use health_core::integration::peek;
-use health_core::integration::{lock, record_leader_change};
+use health_core::integration::util::lock;
 use health_core::model::{KeptReady, ReadinessOverride};
 use health_core::{Probe, Reporter};
 

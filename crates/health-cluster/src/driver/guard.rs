@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use health_core::extension::{CriticalFailure, Guard, Veto};
-use health_core::integration::HumanDuration;
+use health_core::integration::util::HumanDuration;
 use tokio::time::timeout;
 
 use super::heartbeats::read_members;

@@ -1,6 +1,7 @@
 //! Hands the leadership over when a job keeps failing on this member, at a moment without a round.
 
-use health_core::integration::{emit, lock};
+use health_core::integration::emit;
+use health_core::integration::util::lock;
 use tokio::time::{sleep, timeout};
 
 use super::candidate::alternatives;

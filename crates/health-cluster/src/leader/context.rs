@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use health_core::CheckState;
-use health_core::integration::{Redaction, WeakHealth, extension_state, lock};
+use health_core::integration::extensions::extension_state;
+use health_core::integration::util::{Redaction, WeakHealth, lock};
 use health_core::model::Lifecycle;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use health_core::integration::AttemptCounts;
+use health_core::integration::workers::AttemptCounts;
 use serde::{Deserialize, Serialize};
 
 use super::moves::{Condition, RECOVERY};

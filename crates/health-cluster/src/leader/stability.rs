@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use health_core::integration::HumanDuration;
+use health_core::integration::util::HumanDuration;
 
 /// Problems are reported for this many leases.
 const WINDOW_LEASES: u32 = 20;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::DropGuard;
 
 use async_trait::async_trait;
-use health_core::integration::debug_as_sentence;
 use health_core::integration::peek;
 use health_core::integration::text::trim;
+use health_core::integration::util::debug_as_sentence;
 use health_core::{BoxError, Health};
 use mdns_sd::{Receiver, ServiceDaemon, ServiceEvent, ServiceInfo};
 use thiserror::Error;

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use health_core::integration::{Stopping, extension_state, maintenance_end, peek};
+use health_core::integration::cluster::maintenance_end;
+use health_core::integration::extensions::{Stopping, extension_state};
+use health_core::integration::peek;
 use health_core::model::{Cause, Lifecycle, Phase, ReadinessOverride};
 use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Report, Status};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::SystemTime;
 
 use health_core::extension::{Extension, Field, Metric, Row, Section};
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 
 /// The actions of this member, by check.
 #[derive(Default)]

@@ -4,7 +4,8 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use health_core::extension::RecoveryAction;
-use health_core::integration::{RequestStats, debug_as_sentence};
+use health_core::integration::extensions::RequestStats;
+use health_core::integration::util::debug_as_sentence;
 use thiserror::Error;
 
 /// A [`RecoveryAction`] together with the failure that triggers it.

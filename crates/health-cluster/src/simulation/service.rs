@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use health_core::extension::Extension;
-use health_core::integration::ExtensionState;
+use health_core::integration::extensions::ExtensionState;
 use health_core::{BoxError, CheckStatus, Reporter, ReporterSpec};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 
 use crate::store::{Record, Records, Store, StoreError, Version};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use health_cluster::{Cluster, Job, MemoryStore};
 use health_core::Health;
 use health_core::extension::Extension;
-use health_core::integration::ExtensionState;
+use health_core::integration::extensions::ExtensionState;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 

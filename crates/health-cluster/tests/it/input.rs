@@ -48,7 +48,7 @@ async fn an_address_may_have_white_space_but_no_login() {
 mod audit_key {
     use health_cluster::{Store as _, keys};
     use health_core::Health;
-    use health_core::integration::extension_command;
+    use health_core::integration::extensions::extension_command;
     use health_testkit::input::marked;
     use serde_json::json;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use health_cluster::MemoryStore;
 use health_core::check_fn;
 use health_core::extension::Metric;
-use health_core::integration::extension_metrics;
+use health_core::integration::extensions::extension_metrics;
 use tokio::time::sleep;
 
 use super::{LEASE, node};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use health_cluster::{Cluster, Job, Round, Store, keys};
 use health_core::extension::{Field, Row};
-use health_core::integration::extension_metrics;
+use health_core::integration::extensions::extension_metrics;
 use health_core::{BoxError, Health, ReporterSpec};
 use health_testkit::log::Log;
 use tokio::time::{Instant, sleep};

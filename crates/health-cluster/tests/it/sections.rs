@@ -4,7 +4,8 @@ use std::assert_matches;
 
 use health_cluster::{Job, MemoryStore};
 use health_core::extension::Field;
-use health_core::integration::{Subject, extension_sections, timeline};
+use health_core::integration::endpoints::{Subject, timeline};
+use health_core::integration::extensions::extension_sections;
 use health_core::{CheckStatus, Health, check_fn};
 use tokio::time::sleep;
 

@@ -47,7 +47,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use crate::integration::HumanDuration;
+use crate::human_duration::HumanDuration;
 use crate::model::history::{self, History};
 use crate::model::hysteresis::Hysteresis;
 use crate::model::moment::{Moment, Now};

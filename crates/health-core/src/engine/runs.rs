@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use crate::error::Error;
-use crate::integration::HumanDuration;
+use crate::human_duration::HumanDuration;
 use crate::model::event::EventKind;
 use crate::model::moment::{Moment, Now};
 use crate::model::state::CheckState;

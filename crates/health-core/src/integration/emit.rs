@@ -10,7 +10,7 @@ pub use tracing;
 #[macro_export]
 macro_rules! __emit_error {
     ($($line:tt)*) => {
-        $crate::integration::ignore_panic(|| $crate::integration::emit::tracing::error!($($line)*))
+        $crate::integration::util::ignore_panic(|| $crate::integration::emit::tracing::error!($($line)*))
     };
 }
 pub use __emit_error as error;
@@ -19,7 +19,7 @@ pub use __emit_error as error;
 #[macro_export]
 macro_rules! __emit_warn {
     ($($line:tt)*) => {
-        $crate::integration::ignore_panic(|| $crate::integration::emit::tracing::warn!($($line)*))
+        $crate::integration::util::ignore_panic(|| $crate::integration::emit::tracing::warn!($($line)*))
     };
 }
 pub use __emit_warn as warn;
@@ -28,7 +28,7 @@ pub use __emit_warn as warn;
 #[macro_export]
 macro_rules! __emit_info {
     ($($line:tt)*) => {
-        $crate::integration::ignore_panic(|| $crate::integration::emit::tracing::info!($($line)*))
+        $crate::integration::util::ignore_panic(|| $crate::integration::emit::tracing::info!($($line)*))
     };
 }
 pub use __emit_info as info;
@@ -37,7 +37,7 @@ pub use __emit_info as info;
 #[macro_export]
 macro_rules! __emit_debug {
     ($($line:tt)*) => {
-        $crate::integration::ignore_panic(|| $crate::integration::emit::tracing::debug!($($line)*))
+        $crate::integration::util::ignore_panic(|| $crate::integration::emit::tracing::debug!($($line)*))
     };
 }
 pub use __emit_debug as debug;
@@ -46,7 +46,7 @@ pub use __emit_debug as debug;
 #[macro_export]
 macro_rules! __emit_trace {
     ($($line:tt)*) => {
-        $crate::integration::ignore_panic(|| $crate::integration::emit::tracing::trace!($($line)*))
+        $crate::integration::util::ignore_panic(|| $crate::integration::emit::tracing::trace!($($line)*))
     };
 }
 pub use __emit_trace as trace;

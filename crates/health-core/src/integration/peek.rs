@@ -41,7 +41,7 @@ pub fn was_asked(health: &Health) -> bool {
 mod tests {
     use super::*;
     use crate::Group;
-    use crate::integration::liveness_group_counts;
+    use crate::integration::endpoints::liveness_group_counts;
 
     #[test]
     fn only_a_read_that_reveals_a_shutdown_counts_as_asking() {

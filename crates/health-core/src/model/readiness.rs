@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::integration::HumanDuration;
+use crate::human_duration::HumanDuration;
 
 /// A reason why the checks do not decide readiness. If several reasons apply, the first variant
 /// wins.

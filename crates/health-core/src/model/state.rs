@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Map, Value};
 
-use crate::integration::HumanDuration;
+use crate::human_duration::HumanDuration;
 use crate::model::hysteresis::Confirmation;
 use crate::model::outcome::Outcome;
 use crate::model::readiness::KeptReady;

@@ -65,7 +65,7 @@ const KEY_LABEL_BYTES: &str = "80, 82, 73, 86, 65, 84, 69, 32, 75, 69, 89";
 /// # Examples
 ///
 /// ```
-/// use health_core::integration::Redaction;
+/// use health_core::integration::util::Redaction;
 /// let redaction = Redaction::default().secret_key("ssn");
 /// assert_eq!(redaction.text("postgres://app:hunter2@db/x"), "postgres://***@db/x");
 /// assert_eq!(redaction.text("api_key=abc ssn=123 port=5432"), "api_key=*** ssn=*** port=5432");

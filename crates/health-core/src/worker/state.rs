@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 use std::time::Duration;
 
-use crate::integration::HumanDuration;
+use crate::human_duration::HumanDuration;
 use crate::sanitize::breaks_line;
 
 /// The shortest and the longest time between two observations of a worker.

@@ -247,7 +247,8 @@ async fn a_spawned_task_runs_from_the_start_to_the_stop() {
 #[test]
 fn a_shutdown_can_begin_without_writing_the_log() {
     let health = Health::new();
-    let pending = health_core::integration::begin_shutdown_deferring_logs(&health, secs(25));
+    let pending =
+        health_core::integration::shutdown::begin_shutdown_deferring_logs(&health, secs(25));
     assert_eq!(health.lifecycle(), Lifecycle::Stopping);
     assert!(!health.verdict(Probe::Ready).passing);
     pending.write();

@@ -1,6 +1,6 @@
 //! Excluded checks count as healthy.
 
-use health_core::integration::{group_verdict_without, passes_without};
+use health_core::integration::endpoints::{group_verdict_without, passes_without};
 use health_core::{Aggregation, Group, Health, Probe, Reporter, ReporterSpec};
 
 use crate::support::names;
@@ -93,8 +93,11 @@ async fn a_node_that_is_starting_or_stopping_never_passes() {
     health.start().unwrap();
     assert!(passes(Probe::Ready) && passes(Probe::Startup));
 
-    health_core::integration::begin_shutdown_deferring_logs(&health, std::time::Duration::ZERO)
-        .write();
+    health_core::integration::shutdown::begin_shutdown_deferring_logs(
+        &health,
+        std::time::Duration::ZERO,
+    )
+    .write();
     assert!(!passes(Probe::Ready) && !passes(Probe::Health) && passes(Probe::Startup));
     assert!(!passes(Probe::Live), "past its deadline");
     drop(parts);

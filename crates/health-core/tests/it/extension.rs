@@ -2,8 +2,8 @@
 
 use async_trait::async_trait;
 use health_core::extension::{Extension, Metric, Row, Section};
-use health_core::integration::ExtensionState;
-use health_core::integration::{extension_json, extension_metrics, extension_sections};
+use health_core::integration::extensions::ExtensionState;
+use health_core::integration::extensions::{extension_json, extension_metrics, extension_sections};
 use health_core::model::Budget;
 use health_core::{CheckExt, Error, Health, check_fn};
 use serde_json::{Value, json};

@@ -161,8 +161,12 @@ async fn a_group_in_which_no_check_counts_is_unhealthy() {
         assert_eq!(verdict(&health, &group), U, "{group}");
         let message = message(&health, &group);
         assert!(message.starts_with("no check counts in this group"));
-        let passes = health_core::integration::group_verdict_without(&health, &group, &names(&[]))
-            .map(|verdict| verdict.passing);
+        let passes = health_core::integration::endpoints::group_verdict_without(
+            &health,
+            &group,
+            &names(&[]),
+        )
+        .map(|verdict| verdict.passing);
         assert_eq!(passes, Some(false), "{group}");
     }
     for probe in Probe::ALL {
@@ -259,8 +263,12 @@ async fn a_failing_group_does_not_pass_if_all_checks_are_excluded() {
     settle().await;
 
     let passes = |excluded: &[&str]| {
-        health_core::integration::group_verdict_without(&health, "storage", &names(excluded))
-            .map(|verdict| verdict.passing)
+        health_core::integration::endpoints::group_verdict_without(
+            &health,
+            "storage",
+            &names(excluded),
+        )
+        .map(|verdict| verdict.passing)
     };
     assert_eq!(passes(&["a"]), Some(false));
     assert_eq!(passes(&["a", "b"]), Some(false), "none is left");

@@ -229,9 +229,9 @@ async fn a_stopping_node_stays_stopping() {
 async fn a_shutdown_that_overruns_its_deadline_fails_liveness() {
     let health = Health::new();
     health.start().unwrap();
-    health_core::integration::begin_shutdown_deferring_logs(&health, secs(30)).write();
+    health_core::integration::shutdown::begin_shutdown_deferring_logs(&health, secs(30)).write();
     // A later call can only bring the deadline forward.
-    health_core::integration::begin_shutdown_deferring_logs(&health, secs(1000)).write();
+    health_core::integration::shutdown::begin_shutdown_deferring_logs(&health, secs(1000)).write();
     health.begin_shutdown();
 
     sleep(ms(29_990)).await;
@@ -248,7 +248,7 @@ async fn a_shutdown_that_overruns_its_deadline_fails_liveness() {
     let health = Health::new();
     health.start().unwrap();
     health.begin_shutdown();
-    health_core::integration::begin_shutdown_deferring_logs(&health, secs(5)).write();
+    health_core::integration::shutdown::begin_shutdown_deferring_logs(&health, secs(5)).write();
     sleep(secs(6)).await;
     assert!(!health.verdict(Probe::Live).passing);
 }

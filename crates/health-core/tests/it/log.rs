@@ -1,6 +1,6 @@
 //! The log tells each change at once, unless it flaps or only a pending first result caused it.
 
-use health_core::integration::begin_shutdown_deferring_logs;
+use health_core::integration::shutdown::begin_shutdown_deferring_logs;
 use health_core::{
     CheckExt, EventKind, Health, NodeStatus, Outcome, Probe, Reporter, ReporterSpec, check_fn,
 };

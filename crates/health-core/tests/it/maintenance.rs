@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use health_core::integration::{keep_ready, passes_without};
+use health_core::integration::cluster::keep_ready;
+use health_core::integration::endpoints::passes_without;
 use health_core::model::{KeptReady, ReadinessOverride};
 use health_core::{Health, NodeStatus, Probe, ReporterSpec};
 use tokio::time::sleep;

@@ -4,7 +4,7 @@ use std::future::pending;
 
 use health_core::{
     CheckExt, CheckStatus, Health, Outcome, Probe, Status, check_fn,
-    integration::{MAX_DETAILS, MAX_MESSAGE},
+    integration::util::{MAX_DETAILS, MAX_MESSAGE},
     model::Cause,
 };
 use serde_json::{Value, json};

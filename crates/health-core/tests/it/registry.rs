@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use health_core::{
     BoxError, Check, CheckContext, CheckExt, CheckStatus, Error, EventKind, Health, Outcome, Probe,
-    Registration, Report, ReporterSpec, async_trait, check_fn, integration::MAX_HISTORY,
+    Registration, Report, ReporterSpec, async_trait, check_fn, integration::util::MAX_HISTORY,
     model::Cause,
 };
 use tokio::time::{sleep, timeout};

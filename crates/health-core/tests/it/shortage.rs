@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use health_core::integration::{runtime_stall, watch_runtime};
+use health_core::integration::shutdown::{runtime_stall, watch_runtime};
 use health_core::{Health, Probe};
 use health_testkit::harness::{alone, until, until_async};
 use health_testkit::log::Log;

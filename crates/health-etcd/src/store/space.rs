@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use etcd_client::Error;
 use health_cluster::StoreError;
-use health_core::integration::{emit, lock};
+use health_core::integration::emit;
+use health_core::integration::util::lock;
 
 use super::history::{Cache, Revisions};
 use super::quota::{History, Usage, Verdict};

@@ -10,7 +10,7 @@ use actix_web::http::header::CONTENT_TYPE;
 use actix_web::http::{ConnectionType, Method, StatusCode};
 use bytes::Bytes;
 use health_core::Health;
-use health_core::integration::RequestGuard;
+use health_core::integration::requests::RequestGuard;
 use health_core::model::Lifecycle;
 
 use crate::drain::SilenceTimer;

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use health_core::Health;
 use health_core::extension::{Command, CommandError, Role};
-use health_core::integration::json::Timestamp;
-use health_core::integration::{
-    HumanDuration, MaintenanceRequest, Summary, audit_log, extension_command, extension_state, lock,
+use health_core::integration::extensions::{
+    MaintenanceRequest, Summary, audit_log, extension_command, extension_state,
 };
+use health_core::integration::json::Timestamp;
+use health_core::integration::util::{HumanDuration, lock};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::Incoming;

@@ -13,7 +13,7 @@ use ::axum::extract::{ConnectInfo, Request};
 use ::axum::response::Response;
 use ::axum::routing::any_service;
 use ::axum::serve::{IncomingStream, Listener};
-use health_core::integration::{HealthResponse, ServerStop};
+use health_core::integration::requests::{HealthResponse, ServerStop};
 use http_body::Body as _;
 use tower::service_fn;
 use tower_layer::Layer;

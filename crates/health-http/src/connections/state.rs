@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::task::Waker;
 
 use atomic_waker::AtomicWaker;
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 use tokio::time::Instant;
 
 use super::rules::{Activity, DELIVERY, Occupation, is_grace_over};

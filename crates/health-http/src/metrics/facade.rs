@@ -6,7 +6,7 @@ use std::{io, mem};
 
 use health_core::extension::{Extension, Metric, MetricKind};
 use health_core::integration::peek;
-use health_core::integration::{WeakHealth, lock};
+use health_core::integration::util::{WeakHealth, lock};
 use health_core::{EventKind, Health};
 
 use super::recorder::RecorderWarning;

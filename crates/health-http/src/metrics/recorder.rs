@@ -4,7 +4,8 @@ use std::ptr;
 use std::time::Duration;
 
 use health_core::Health;
-use health_core::integration::{WeakHealth, emit};
+use health_core::integration::emit;
+use health_core::integration::util::WeakHealth;
 
 /// How long the application has to install its recorder.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);

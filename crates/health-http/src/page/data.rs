@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use health_core::extension::Row;
-use health_core::integration::json::Timestamp;
-use health_core::integration::{
-    Change, HumanDuration, Overview, ProbeFailure, Stopping, Subject, extension_sections,
-    extension_state, last_runs, millis, overview,
+use health_core::integration::endpoints::{
+    Change, Overview, ProbeFailure, Subject, last_runs, overview,
 };
+use health_core::integration::extensions::{Stopping, extension_sections, extension_state};
+use health_core::integration::json::Timestamp;
+use health_core::integration::util::{HumanDuration, millis};
 use health_core::model::{Cause, HistoryEntry, ReadinessOverride};
 use health_core::{CheckState, CheckStatus, Health, Impact, NodeStatus, Probe, Report, Status};
 use serde::Serialize;

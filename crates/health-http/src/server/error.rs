@@ -2,7 +2,7 @@
 
 use std::io;
 
-use health_core::integration::debug_as_sentence;
+use health_core::integration::util::debug_as_sentence;
 
 /// The error returned when an address cannot be parsed or bound.
 #[derive(thiserror::Error)]

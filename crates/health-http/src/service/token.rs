@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use health_core::integration::debug_as_sentence;
 use health_core::integration::text::trim;
+use health_core::integration::util::debug_as_sentence;
 use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use subtle::{Choice, ConstantTimeEq};
 use thiserror::Error;

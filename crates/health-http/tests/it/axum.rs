@@ -16,7 +16,7 @@ use ::axum::http::{Request, StatusCode};
 use ::axum::middleware::map_request;
 use ::axum::routing::{any, get, post};
 use ::axum::{Extension, Router};
-use health_core::integration::panic_text;
+use health_core::integration::util::panic_text;
 use health_core::{CheckExt, Health};
 use health_http::axum::RouterExt;
 use health_http::{Format, HealthService, Token};

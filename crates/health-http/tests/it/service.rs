@@ -128,8 +128,11 @@ async fn codes_follow_the_lifecycle_of_a_node() {
     assert_eq!(codes().await, [503, 503, 200, 200], "unhealthy");
 
     db.set_healthy();
-    health_core::integration::begin_shutdown_deferring_logs(&health, Duration::from_secs(25))
-        .write();
+    health_core::integration::shutdown::begin_shutdown_deferring_logs(
+        &health,
+        Duration::from_secs(25),
+    )
+    .write();
     assert_eq!(codes().await, [503, 503, 200, 200], "stopping, draining");
     assert_eq!(get(&service, "/live").await.json()["status"], "stopping");
 

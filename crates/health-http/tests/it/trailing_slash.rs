@@ -8,7 +8,7 @@
 use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
-use health_core::integration::startup_gate;
+use health_core::integration::shutdown::startup_gate;
 use health_http::axum::RouterExt;
 use health_http::{DrainLayer, HealthServer, HealthService, Token};
 use tower::ServiceExt;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::integration::debug_as_sentence;
+use health_core::integration::util::debug_as_sentence;
 use health_core::model::Lifecycle;
 use tokio::time::timeout;
 

@@ -3,7 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::time::{Duration, Instant};
 
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 use health_core::model::Lifecycle;
 use serde::{Deserialize, Serialize};
 

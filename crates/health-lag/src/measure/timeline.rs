@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use health_core::integration::to_f64;
+use health_core::integration::util::to_f64;
 
 use crate::convert::{nanoseconds, round};
 use crate::measure::sample::Lag;

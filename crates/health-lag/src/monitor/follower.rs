@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 
 use crate::error::LagError;
 use crate::measure::position::{Leader, Started};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 
 use crate::error::LagError;
 use crate::monitor::LagMonitor;

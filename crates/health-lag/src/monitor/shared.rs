@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use health_core::Health;
-use health_core::integration::{Redaction, WeakHealth, lock, redaction};
+use health_core::integration::util::{Redaction, WeakHealth, lock, redaction};
 use tokio::sync::{Notify, watch};
 
 use crate::alert::list::AlertList;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use health_core::integration::{logs_own_results, waiting};
+use health_core::integration::checks::{logs_own_results, waiting};
 use health_core::{CheckExt, Impact, Outcome, Registration, Status, check_fn};
 use serde_json::Value;
 use tokio::time::timeout;

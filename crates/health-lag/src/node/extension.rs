@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_core::extension::{Extension, Metric, Section};
-use health_core::integration::ExtensionState;
+use health_core::integration::extensions::ExtensionState;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::monitor::LagMonitor;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use health_core::extension::Metric;
-use health_core::integration::to_f64;
+use health_core::integration::util::to_f64;
 
 use crate::alert::level::{Condition, Level};
 use crate::alert::{AlertEvent, AlertKind};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use health_core::CheckStatus;
 use health_core::extension::{Field, Row, Section, Series};
-use health_core::integration::HumanDuration;
+use health_core::integration::util::HumanDuration;
 
 use crate::monitor::LagMonitor;
 use crate::monitor::status::FollowerStatus;
@@ -136,7 +136,7 @@ fn point(forecast: &Forecast, age: Duration) -> [f64; 4] {
 
 #[cfg(test)]
 mod tests {
-    use health_core::integration::MAX_POINTS;
+    use health_core::integration::extensions::MAX_POINTS;
 
     use super::*;
     use crate::measure::sample::Sample;

@@ -4,7 +4,7 @@
 //! regression runs on that instead. The line starts at the backlog's peak, because the outage
 //! before it says nothing about the catch-up. Times are in seconds.
 
-use health_core::integration::to_f64;
+use health_core::integration::util::to_f64;
 
 use crate::convert::duration;
 use crate::measure::rates::{RateMeter, Rates};

@@ -4,7 +4,7 @@ use std::assert_matches;
 use std::time::Duration;
 
 use health_core::CheckStatus;
-use health_core::integration::timeline;
+use health_core::integration::endpoints::timeline;
 use health_lag::{AlertEvent, AlertKind, LagMonitor, Level, Sample};
 use health_testkit::log::Log;
 use tokio::sync::broadcast::error::RecvError;

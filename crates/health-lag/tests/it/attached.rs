@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use health_core::integration::{extension_metrics, extension_sections};
+use health_core::integration::extensions::{extension_metrics, extension_sections};
 use health_core::{CheckExt, CheckStatus, Health};
 use health_lag::{
     Expected, FollowerReading, LagError, LagMonitor, LagOptions, LagSource, Readings, Sample,

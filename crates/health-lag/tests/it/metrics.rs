@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_core::Health;
-use health_core::integration::{extension_metrics, extension_state};
+use health_core::integration::extensions::{extension_metrics, extension_state};
 use health_lag::{LagMonitor, Sample};
 
 use crate::started;

@@ -1,6 +1,6 @@
 //! The time to catch up in a monitor that starts while the follower is far behind.
 
-use health_core::integration::extension_sections;
+use health_core::integration::extensions::extension_sections;
 use health_lag::{Crossing, FollowerStatus, Lag, LagOptions, Sample};
 use tokio::time::sleep;
 

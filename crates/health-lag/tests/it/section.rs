@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_core::CheckStatus;
-use health_core::integration::extension_sections;
+use health_core::integration::extensions::extension_sections;
 use health_lag::Sample;
 use tokio::time::sleep;
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use health_connection::{CustomClient, ErrorKind, Query, QueryResult, timed};
-use health_core::integration::error_chain;
+use health_core::integration::util::error_chain;
 
 use super::{ConnectionSource, Executor, Keep, Response, ResultSet, TextRow};
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_core::integration::text::trim;
-use health_core::integration::{HumanDuration, lock};
+use health_core::integration::util::{HumanDuration, lock};
 use health_lag::{
     Expected, FollowerReading, LagSource, Readings, Sample, SourceError, query_leader,
 };

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 use health_lag::SourceError;
 
 use super::query::{explain, source_error};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::integration::HumanDuration;
+use health_core::integration::util::HumanDuration;
 use health_lag::{FollowerReading, Sample, SourceError};
 
 use crate::replication::Channel;

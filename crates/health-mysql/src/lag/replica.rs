@@ -6,8 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_core::BoxError;
-use health_core::integration::lock;
 use health_core::integration::text::trim;
+use health_core::integration::util::lock;
 use health_lag::{
     Expected, Guarantee, LagSource, Readings, Sample, SourceError, Waitable, query_leader,
 };

@@ -7,7 +7,7 @@
 
 use std::sync::Mutex;
 
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 use health_lag::SourceError;
 
 use super::channel_mark::{ChannelMark, start_time};

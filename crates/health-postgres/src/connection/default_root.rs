@@ -7,7 +7,7 @@
 use std::env;
 use std::path::PathBuf;
 
-use health_core::integration::error_chain;
+use health_core::integration::util::error_chain;
 
 /// What messages call the file.
 pub(super) const NAME: &str = "libpq's root.crt";

@@ -12,7 +12,7 @@ use std::{env, io};
 use async_trait::async_trait;
 use health_checks::InvalidSettings;
 use health_connection::{ErrorKind, QueryFuture, Resolver, ServerError, connect_to_any};
-use health_core::integration::catch_panic;
+use health_core::integration::util::catch_panic;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;

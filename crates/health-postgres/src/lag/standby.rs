@@ -10,8 +10,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 #[cfg(feature = "tokio-postgres")]
 use health_checks::InvalidSettings;
-use health_core::integration::lock;
 use health_core::integration::text::trim;
+use health_core::integration::util::lock;
 use health_lag::{
     Expected, FollowerReading, LagSource, Readings, Sample, SourceError, query_leader,
 };

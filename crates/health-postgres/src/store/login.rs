@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use health_connection::{ErrorKind, InFlight, RejectedLogins, ServerError, Stage, now, within};
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 
 use crate::NAME;
 use crate::connection::dedicated::{CONNECT_TIMEOUT, Connect};

@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::integration::{extension_metrics, extension_sections};
+use health_core::integration::extensions::{extension_metrics, extension_sections};
 use health_core::{CheckStatus, Health};
 use health_lag::{
     FollowerReading, LagMonitor, LagOptions, LagSource, PollState, Polling, Sample, SourceError,

@@ -12,7 +12,7 @@ use std::time::Instant;
 use crc16::XMODEM;
 use futures_util::future::{join, join_all, try_join};
 use health_connection::{ErrorKind, ServerError, Stage, within};
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 use health_core::{Outcome, Status};
 use redis::cluster_async::ClusterConnection;
 use redis::cluster_routing::{Route, SingleNodeRoutingInfo, SlotAddr};

@@ -3,7 +3,7 @@
 use std::panic::{PanicHookInfo, set_hook, take_hook};
 use std::sync::{Arc, Mutex};
 
-use health_core::integration::{is_isolated, panic_text, spawn_thread};
+use health_core::integration::util::{is_isolated, panic_text, spawn_thread};
 
 use crate::report::Reason;
 use crate::state::Inner;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use health_core::extension::Guard;
-use health_core::integration::extension_guards;
+use health_core::integration::extensions::extension_guards;
 use health_core::{CheckState, Health, Impact, Report};
 
 const MAX_DEFAULT_JITTER: Duration = Duration::from_secs(5);

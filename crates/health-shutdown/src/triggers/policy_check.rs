@@ -1,6 +1,7 @@
 //! Degrades the node while the names in its critical policy do not fit its checks.
 
-use health_core::integration::{emit, peek, report_deferring_logs};
+use health_core::integration::shutdown::report_deferring_logs;
+use health_core::integration::{emit, peek};
 use health_core::{Health, Outcome, Reporter, ReporterSpec};
 
 use super::policy::CriticalPolicy;

@@ -3,7 +3,7 @@
 use std::future::{pending, ready};
 
 use health_core::BoxError;
-use health_core::integration::extension_json;
+use health_core::integration::extensions::extension_json;
 use health_shutdown::{Phase, Shutdown, Step, Worker};
 use tokio::time::sleep;
 

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use health_core::ReporterSpec;
 use health_core::extension::Extension;
-use health_core::integration::{extension_json, extension_metrics, extension_state};
+use health_core::integration::extensions::{extension_json, extension_metrics, extension_state};
 use health_shutdown::{Phase, StopSignal, Worker};
 use tokio::time::sleep;
 

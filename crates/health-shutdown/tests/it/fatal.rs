@@ -2,7 +2,7 @@
 
 use std::assert_matches;
 
-use health_core::integration::extension_json;
+use health_core::integration::extensions::extension_json;
 use health_core::{Outcome, Probe, ReporterSpec};
 use health_shutdown::{Phase, Reason, Shutdown};
 use tokio::time::sleep;

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use health_core::integration::extension_metrics;
+use health_core::integration::extensions::extension_metrics;
 use health_core::{Health, Probe};
 use health_shutdown::{Shutdown, ShutdownBuilder, Step, StepContext};
 use tokio::time::Instant;

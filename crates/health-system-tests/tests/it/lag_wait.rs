@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use health_cluster::{Budget, Cluster, MemoryStore, Recovery};
-use health_core::integration::extension_sections;
+use health_core::integration::extensions::extension_sections;
 use health_core::{Aggregation, CheckExt, Group, Health, Probe, Registration, ReporterSpec};
 use health_lag::{LagMonitor, LagOptions, Sample};
 use health_shutdown::{CriticalPolicy, Shutdown};

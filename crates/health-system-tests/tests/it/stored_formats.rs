@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use health_cluster::{Cluster, Job};
 use health_core::Health;
 use health_core::extension::{Field, Row};
-use health_core::integration::{extension_command, extension_sections};
+use health_core::integration::extensions::{extension_command, extension_sections};
 use health_sqlite::SqliteStore;
 use health_testkit::harness::until;
 use serde_json::{Value, json};

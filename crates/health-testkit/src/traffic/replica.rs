@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 use health_core::{CheckExt, Health, Probe, Registration};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;

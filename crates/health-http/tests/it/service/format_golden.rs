@@ -211,7 +211,7 @@ async fn every_format_matches_its_golden_file() {
         out.push_str("# running\n\n");
         append_answers(&mut out, &service, &everything(format)).await;
 
-        health_core::integration::begin_shutdown_deferring_logs(&health, LONG).write();
+        health_core::integration::shutdown::begin_shutdown_deferring_logs(&health, LONG).write();
         out.push_str("# stopping\n\n");
         append_answers(&mut out, &service, &lifecycle_paths(format)).await;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::integration::waiting;
+use health_core::integration::checks::waiting;
 use health_core::{CheckExt, Group, Health, Outcome, Reporter, ReporterSpec, check_fn};
 use health_http::HealthService;
 use serde_json::Value;

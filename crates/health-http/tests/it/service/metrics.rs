@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_core::extension::Metric;
-use health_core::integration::WeakHealth;
+use health_core::integration::util::WeakHealth;
 use health_core::{CheckExt, Health, Outcome, ReporterSpec, check_fn};
 use health_http::{HealthCollector, HealthService};
 use prometheus::{IntCounter, Registry, TextEncoder};

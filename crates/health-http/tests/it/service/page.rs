@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use health_core::integration::MaintenanceRequest;
+use health_core::integration::extensions::MaintenanceRequest;
 use health_core::{Health, Reporter, ReporterSpec};
 use health_http::HealthService;
 use serde_json::Value;

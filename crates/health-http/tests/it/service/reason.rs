@@ -63,8 +63,11 @@ async fn the_reason_has_a_line_even_if_a_check_has_the_same_name() {
     assert_eq!(text(&service, "/readyz?verbose").await, failed(expected));
     parts[0].set_healthy();
 
-    health_core::integration::begin_shutdown_deferring_logs(&health, Duration::from_secs(25))
-        .write();
+    health_core::integration::shutdown::begin_shutdown_deferring_logs(
+        &health,
+        Duration::from_secs(25),
+    )
+    .write();
     let stopping = |name| {
         failed(&format!(
             "{lines}[-]shutdown failed: reason withheld\n{name} check failed\n"

@@ -105,7 +105,8 @@ async fn every_native_response_matches_the_schema() {
     check_all(&service).await;
     health.begin_maintenance("reindexing");
     check_all(&service).await;
-    health_core::integration::begin_shutdown_deferring_logs(&health, Duration::ZERO).write();
+    health_core::integration::shutdown::begin_shutdown_deferring_logs(&health, Duration::ZERO)
+        .write();
     check_all(&service).await;
     let live = get(&service, "/live").await;
     assert_eq!(

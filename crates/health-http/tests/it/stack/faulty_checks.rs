@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use health_core::{
     CheckExt, CheckState, CheckStatus, Health, Outcome, Registration, blocking_fn, check_fn,
-    integration::{MAX_DETAILS, MAX_MESSAGE},
+    integration::util::{MAX_DETAILS, MAX_MESSAGE},
     model::Cause,
 };
 use health_testkit::harness::{alone, until};

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use health_cluster::{Cluster, ClusterBuilder, Store, keys};
-use health_core::integration::extension_command;
+use health_core::integration::extensions::extension_command;
 use health_core::{CheckStatus, Health, Probe};
 use health_kubernetes::{EndpointSlices, KubernetesStore};
 use health_testkit::cluster::{shares_configuration, survives_outages};

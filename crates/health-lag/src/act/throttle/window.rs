@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use health_core::integration::to_f64;
+use health_core::integration::util::to_f64;
 
 /// The rate of a follower that has applied all batches is only a lower bound. Its window is larger
 /// by this factor.

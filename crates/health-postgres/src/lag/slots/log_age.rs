@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use health_core::integration::lock;
+use health_core::integration::util::lock;
 use health_lag::SourceError;
 use tokio::time::timeout;
 

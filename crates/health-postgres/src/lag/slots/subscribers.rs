@@ -16,7 +16,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use health_core::integration::{HumanDuration, catch_panic};
+use health_core::integration::util::{HumanDuration, catch_panic};
 use health_lag::{FollowerReading, Guarantee, SourceError, Waitable};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;

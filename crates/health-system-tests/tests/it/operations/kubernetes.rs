@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use health_core::integration::LIVENESS_STALL;
+use health_core::integration::shutdown::LIVENESS_STALL;
 use health_examples::duration;
 use health_shutdown::DEFAULT_DEADLINE;
 use health_testkit::skip::{self, Need};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use clap::Parser;
-use health_core::integration::LIVENESS_STALL;
+use health_core::integration::shutdown::LIVENESS_STALL;
 use health_examples::duration;
 use health_examples::shutdown_flags::ShutdownFlags;
 use health_shutdown::{DEFAULT_DEADLINE, default_drain_delay};

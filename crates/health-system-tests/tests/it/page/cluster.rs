@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use health_cluster::{Cluster, MemoryStore};
 use health_core::Health;
-use health_core::integration::extension_command;
+use health_core::integration::extensions::extension_command;
 use health_shutdown::Shutdown;
 use serde_json::{Value, json};
 use sqlx::sqlite::SqliteConnectOptions;

@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use axum::routing::{any, get, post};
 use axum::{Router, serve::Listener};
 use health_core::Health;
-use health_core::integration::extension_metrics;
+use health_core::integration::extensions::extension_metrics;
 use health_http::HealthService;
 use health_http::axum::{RouterExt as _, Stop, serve};
 use health_shutdown::{Shutdown, StepResult};
