@@ -28,6 +28,7 @@ pub(crate) const PROBE_RATE: Figure = without_budget("flood of probes: requests"
 pub(crate) const PROBE_RATIO: Figure = without_budget("flood of probes ÷ constant response", "×");
 pub(crate) const PROBE_QUERIES: Figure = without_budget("flood of probes: queries in 10 s", "");
 pub(crate) const SLOWEST_PROBE: Figure = without_budget("the check hangs: slowest probe", "ms");
+pub(crate) const PREPARED_REQUEST: Figure = without_budget(REQUEST.title, "×");
 pub(crate) const FAILURE_TO_503: Figure = without_budget("the check fails: time until 503", "ms");
 pub(crate) const PEER_HANG_TO_503: Figure = without_budget(HANG_TO_503.title, "ms");
 pub(crate) const HANG_TO_503: Figure = figure("the check hangs: time until 503", 11_000.0, "ms");

@@ -2,19 +2,19 @@
 
 use anyhow::Result;
 
-use crate::budgets::{FRESH_REQUEST, REQUEST};
+use crate::budgets::{FRESH_REQUEST, PREPARED_REQUEST, REQUEST};
 use crate::build;
 use crate::callgrind::Connections::{Fresh, KeepAlive};
 use crate::callgrind::instructions;
 use crate::table::Table;
 
 pub(crate) fn run(table: &Table) -> Result<()> {
-    let application = build::program("application")?;
+    let application = build::program_with("application", "shutdown")?;
     for (figure, connections, flags) in [
         (REQUEST, KeepAlive, "--routes=1"),
         (REQUEST, KeepAlive, "--routes=30 --layers=5"),
         (FRESH_REQUEST, Fresh, "--routes=1"),
-        (FRESH_REQUEST, Fresh, "--routes=1 --into-make-service"),
+        (PREPARED_REQUEST, Fresh, "--routes=1 --into-make-service"),
     ] {
         let mut arguments: Vec<_> = flags.split(' ').collect();
         let base = instructions(&application, &arguments, "/page/0", connections)?;
