@@ -1,9 +1,11 @@
 //! Tracks the tasks of [`Shutdown::spawn_task`](crate::Shutdown::spawn_task), so that the shutdown
 //! can wait for them.
+//!
+//! Workers keep running while the requests drain, and may keep spawning tasks. So the drain of the
+//! requests cannot wait until no task is left. It selects its tasks by their [`Origin`].
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::mem;
 use std::time::Duration;
 
 use health_core::integration::emit;
@@ -18,15 +20,31 @@ use crate::progress::ShutdownProgress;
 /// How many names the report lists.
 const MAX_NAMES: usize = 5;
 
-/// The tasks that are running. Waiters are notified when the oldest one ends.
+/// The ID of the first task in a chain of tasks that have spawned each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Origin(u64);
+
+impl Origin {
+    /// The origin of the workers' tasks, which follows all others.
+    pub(crate) const LAST: Self = Self(u64::MAX);
+}
+
+tokio::task_local! {
+    /// The origin that new tasks inherit.
+    static ORIGIN: Origin;
+}
+
+/// The origin of a task, and its ID.
+type Key = (Origin, u64);
+
+/// The tasks that are running. Waiters are notified when the first one in the registry ends.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tasks(watch::Sender<Registry>);
 
 #[derive(Debug, Default)]
 struct Registry {
-    /// By ID, so the oldest task comes first.
-    running: BTreeMap<u64, Task>,
-    next_id: u64,
+    running: BTreeMap<Key, Task>,
+    last_id: u64,
 }
 
 #[derive(Debug)]
@@ -39,21 +57,21 @@ struct Task {
 /// Removes a task from the registry when its future is dropped.
 struct TaskGuard {
     tasks: Tasks,
-    id: u64,
+    key: Key,
 }
 
 impl Drop for TaskGuard {
     fn drop(&mut self) {
         self.tasks.0.send_if_modified(|registry| {
-            let was_oldest = registry.oldest() == Some(self.id);
-            registry.running.remove(&self.id);
-            was_oldest
+            let was_first = registry.first() == Some(self.key);
+            registry.running.remove(&self.key);
+            was_first
         });
     }
 }
 
 impl Registry {
-    fn oldest(&self) -> Option<u64> {
+    fn first(&self) -> Option<Key> {
         self.running.keys().next().copied()
     }
 }
@@ -69,33 +87,33 @@ impl Tasks {
         F: Future<Output: Send> + Send + 'static,
     {
         // The task is registered first, because it may end before `spawn` returns.
-        let mut id = 0;
+        let inherited = ORIGIN.try_with(|origin| *origin).ok();
+        let mut key = (Origin::LAST, 0);
         self.update(|registry| {
-            id = registry.next_id;
-            registry.next_id += 1;
-            registry.running.insert(id, Task { name, handle: None });
+            registry.last_id += 1;
+            let id = registry.last_id;
+            key = (inherited.unwrap_or(Origin(id)), id);
+            registry.running.insert(key, Task { name, handle: None });
         });
 
         let tasks = self.clone();
-        let guard = TaskGuard { tasks, id };
-        let spawned = runtime.spawn(async move {
+        let guard = TaskGuard { tasks, key };
+        let spawned = runtime.spawn(ORIGIN.scope(key.0, async move {
             let _guard = guard;
             work.await
-        });
+        }));
 
         self.update(|registry| {
-            if let Some(task) = registry.running.get_mut(&id) {
+            if let Some(task) = registry.running.get_mut(&key) {
                 task.handle = Some(spawned.abort_handle());
             }
         });
         spawned
     }
 
-    /// Waits for the tasks that have been spawned so far, but not for later ones.
-    #[cfg(feature = "actix")]
-    pub(crate) async fn wait_for_current(&self) {
-        let end = self.0.borrow().next_id;
-        self.wait_for_ids_below(end).await;
+    /// The last origin among the tasks that have been spawned so far, except by workers.
+    pub(crate) fn latest_origin(&self) -> Origin {
+        Origin(self.0.borrow().last_id)
     }
 
     /// Names the running tasks for the report.
@@ -103,16 +121,20 @@ impl Tasks {
         describe(self.0.borrow().running.values().map(|task| &*task.name))
     }
 
-    async fn wait_for_ids_below(&self, end: u64) {
-        let have_ended = |registry: &Registry| registry.oldest().is_none_or(|id| id >= end);
+    /// Waits for the tasks whose origin is `last` or an earlier one.
+    pub(crate) async fn wait_up_to(&self, last: Origin) {
+        let have_ended = |registry: &Registry| registry.first().is_none_or(|key| key.0 > last);
         let _ = self.0.subscribe().wait_for(have_ended).await;
     }
 
-    /// Aborts and forgets the running tasks, and names them for the report.
-    fn abort(&self) -> Vec<String> {
+    /// Aborts and forgets the tasks whose origin is `last` or an earlier one, and names them for
+    /// the report.
+    fn abort_up_to(&self, last: Origin) -> Vec<String> {
         let mut aborted = BTreeMap::new();
-        self.0
-            .send_modify(|registry| aborted = mem::take(&mut registry.running));
+        self.0.send_modify(|registry| {
+            let selected = registry.running.extract_if(.., |key, _| key.0 <= last);
+            aborted = selected.collect();
+        });
 
         for handle in aborted.values().filter_map(|task| task.handle.as_ref()) {
             handle.abort();
@@ -129,27 +151,33 @@ impl Tasks {
     }
 }
 
-/// Waits at most `limit` until no task is running. The remaining tasks are aborted, so that they
-/// release the senders of the workers' queues.
+/// Runs the future of a worker, so that the drain of the requests leaves its tasks alone.
+pub(crate) fn as_worker<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    ORIGIN.scope(Origin::LAST, work)
+}
+
+/// Waits at most `limit` for the tasks whose origin is `last` or an earlier one. The remaining ones
+/// are aborted, so that they release the senders of the workers' queues.
 pub(crate) async fn drain(
     tasks: &Tasks,
+    last: Origin,
     limit: Duration,
     progress: &ShutdownProgress,
     log: &BackgroundLog,
 ) {
-    let ended = timeout(limit, tasks.wait_for_ids_below(u64::MAX)).await;
+    let ended = timeout(limit, tasks.wait_up_to(last)).await;
     if ended.is_ok() {
         return;
     }
 
-    for task in tasks.abort() {
+    for task in tasks.abort_up_to(last) {
         let task = progress.redact(&task);
         progress.update(|report, _| report.overrun_by([task.clone()]));
         log.write(move || emit::error!("aborted {task} for lack of time"));
     }
 }
 
-/// Counts the tasks of each name. The names of the oldest tasks come first.
+/// Counts the tasks of each name. The names keep their order.
 fn describe<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<String> {
     let mut counts: Vec<(&str, usize)> = Vec::new();
     let mut others = 0_usize;

@@ -2,7 +2,7 @@
 
 use std::future::pending;
 
-use health_shutdown::{Phase, Shutdown, Step};
+use health_shutdown::{Phase, Shutdown, Step, Worker};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -101,4 +101,69 @@ async fn tasks_that_have_ended_take_no_time_from_a_request() {
     shutdown.request("a test");
     let report = shutdown.serve(|_stop| sleep(secs(24))).await;
     assert_eq!(report.exit_code(), 0, "{report}");
+}
+
+/// Spawns overlapping tasks until `worker` must stop.
+async fn send_mails(shutdown: Shutdown, journal: Journal, worker: Worker) {
+    while worker.until_stopped(sleep(secs(2))).await.is_some() {
+        journal.note("mail begins");
+        spawn_mail(&shutdown, &journal, 3);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_that_keeps_spawning_tasks_stops_in_time_and_loses_none() {
+    // A stalled client keeps the server for 19 s.
+    for (server_ends, is_in_subtask, expected) in [
+        (5, false, "7.0 flush begins"),
+        (19, false, "21.0 flush begins"),
+        (5, true, "9.0 flush begins"),
+    ] {
+        let shutdown = running().1.install().unwrap();
+        let journal = Journal::new();
+        let mailer = |worker| {
+            let mails = send_mails(shutdown.clone(), journal.clone(), worker);
+            async move {
+                if is_in_subtask {
+                    tokio::spawn(mails).await.unwrap();
+                } else {
+                    mails.await;
+                }
+            }
+        };
+        shutdown.spawn_worker("mailer", secs(60), mailer).unwrap();
+        let flush = journal.takes("flush", 0);
+        shutdown.add_step(Phase::Flush, flush).unwrap();
+
+        shutdown.request("a test");
+        let server = |stop| async move { _ = tokio::join!(stop, sleep(secs(server_ends))) };
+        let report = shutdown.serve(server).await;
+
+        let lines = journal.lines();
+        let count = |what: &str| lines.iter().filter(|line| line.ends_with(what)).count();
+        assert_eq!(report.exit_code(), 0, "{report}");
+        assert_eq!(count("mail begins"), count("mail ends"), "{lines:?}");
+        assert_eq!(lines[lines.len() - 2], expected, "{lines:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_of_a_worker_that_hangs_is_named_and_the_flush_still_runs() {
+    let shutdown = running().1.install().unwrap();
+    let journal = Journal::new();
+    let spawner = shutdown.clone();
+    let mailer = |worker: Worker| async move {
+        spawner.spawn_task("mail", pending::<()>());
+        worker.stopped().await;
+    };
+    shutdown.spawn_worker("mailer", secs(60), mailer).unwrap();
+    let flush = journal.takes("flush", 1);
+    shutdown.add_step(Phase::Flush, flush).unwrap();
+
+    shutdown.request("a test");
+    let report = shutdown.run().await;
+
+    assert_eq!(report.exit_code(), 124, "{report}");
+    assert_eq!(report.still_running, ["the task `mail`"]);
+    assert!(journal.lines()[1].ends_with("flush ends"));
 }
