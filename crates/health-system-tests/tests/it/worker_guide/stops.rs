@@ -237,6 +237,29 @@ fn the_buffer_keeps_its_events_through_a_deployment_in_an_outage_but_not_through
 }
 
 #[test]
+fn replicas_of_the_buffer_share_a_volume_and_a_damaged_file_holds_up_no_other() {
+    let database = start_database();
+    let spool = TempDir::new().unwrap();
+    // There are many of each kind, because a folder lists its files in any order.
+    for id in 0..20 {
+        let saved = format!(r#"["{{\"id\":{id}}}"]"#);
+        let path = |kind| spool.path().join(format!("events-{id}-{kind}.json"));
+        fs::write(path("damaged"), &saved[..5]).unwrap();
+        fs::write(path("whole"), saved).unwrap();
+    }
+
+    let start = || Service::start(&mut buffer(database.port, spool.path()), "/events");
+    let replicas = [start(), start()];
+    let files = || fs::read_dir(&spool).unwrap().count();
+    until("only the damaged files", || files() == 20);
+    assert_eq!(stored_events(&database), (0..20).collect());
+    for replica in replicas {
+        replica.process.wait_for("-damaged.json: EOF");
+    }
+    postgres::end(database);
+}
+
+#[test]
 fn the_buffer_does_not_start_without_its_volume_and_reports_a_failed_save() {
     let folder = TempDir::new().unwrap();
     let spool = folder.path().join("spool");
