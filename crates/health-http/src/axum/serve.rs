@@ -20,7 +20,7 @@ use tower_layer::Layer;
 use tower_service::Service;
 
 use super::paths::{has_endpoints, paths};
-use super::stop::Stop;
+use super::stop::Offer;
 use crate::connections::{Connection, Connections, Count, Download, Kind, Server, State, Upload};
 use crate::drain::{Drain, DrainLayer};
 use crate::service::HealthService;
@@ -54,7 +54,7 @@ use crate::service::HealthService;
 /// | It has no request, or only a part of a header. | It is closed after 2 s without a byte. | 0 |
 /// | Its upload or download has stalled. | It is cut off when the time ends. | 0 |
 /// | Its handler still works, or its transfer still moves. | It is cut off when the time ends, and the handler is dropped. | 124 |
-/// | It is a WebSocket whose handler holds [`Stop`]. | It counts as a request. | as above |
+/// | It is a WebSocket whose handler holds [`Stop`](super::Stop). | It counts as a request. | as above |
 /// | It is any other WebSocket. | Its waiting reads fail once the requests have ended, and its writes when their time ends. | 0 |
 ///
 /// Each close is logged. An HTTP/2 connection counts as a download for 15 s after its last data,
@@ -148,7 +148,7 @@ impl App {
     ) -> impl Future<Output = Result<Response, Infallible>> + Send + use<> {
         let in_flight = Count::new(state, Kind::Working);
         let version = request.version();
-        Stop::offer(&mut request, self.endpoints.health(), state);
+        Offer::add_to(&mut request, self.endpoints.health(), state);
         if !request.body().is_end_stream() {
             request = request.map(|body| Body::new(Upload::new(body, state)));
         }

@@ -32,14 +32,22 @@ impl Stop {
     pub async fn requested(&self) {
         self.health.streams_closed().await;
     }
+}
 
-    /// Adds a `Stop` to an upgrade request. Unless the handler extracts it, it is dropped with the
-    /// request.
-    pub(super) fn offer(request: &mut Request, health: &Health, state: &Arc<State>) {
+/// What an upgrade request needs to create a [`Stop`]. It holds up nothing by itself, because a
+/// handler may keep the request's extensions for as long as its socket.
+#[derive(Clone)]
+pub(super) struct Offer {
+    health: Health,
+    state: Arc<State>,
+}
+
+impl Offer {
+    pub(super) fn add_to(request: &mut Request, health: &Health, state: &Arc<State>) {
         if asks_for_upgrade(request.method(), request.headers()) {
             request.extensions_mut().insert(Self {
                 health: health.clone(),
-                _held: Arc::new(Count::new(state, Kind::Held)),
+                state: Arc::clone(state),
             });
         }
     }
@@ -49,8 +57,11 @@ impl<S: Sync> FromRequestParts<S> for Stop {
     type Rejection = (StatusCode, &'static str);
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
-        match parts.extensions.get::<Self>() {
-            Some(stop) => Ok(stop.clone()),
+        match parts.extensions.get::<Offer>() {
+            Some(offer) => Ok(Self {
+                health: offer.health.clone(),
+                _held: Arc::new(Count::new(&offer.state, Kind::Held)),
+            }),
             None if asks_for_upgrade(&parts.method, &parts.headers) => Err((
                 StatusCode::INTERNAL_SERVER_ERROR,
                 "`Stop` needs a server from `health_http::axum::serve`",

@@ -4,6 +4,8 @@ use std::future::pending;
 use std::io;
 
 use axum::body::Bytes;
+use axum::extract::WebSocketUpgrade;
+use axum::http::request::Parts;
 use axum::routing::{any, get, post};
 use axum::{Router, serve::Listener};
 use health_core::Health;
@@ -126,8 +128,12 @@ async fn under_axums_own_server_the_report_blames_the_connection_that_holds_a_se
 #[tokio::test(start_paused = true)]
 async fn a_websocket_that_ignores_the_shutdown_does_not_prolong_it() {
     let health = Health::new();
-    let socket = any(async |upgrade: axum::extract::WebSocketUpgrade| {
-        upgrade.on_upgrade(async |mut socket| while let Some(Ok(_)) = socket.recv().await {})
+    // Some libraries keep the request's head for as long as the socket.
+    let socket = any(async |head: Parts, upgrade: WebSocketUpgrade| {
+        upgrade.on_upgrade(async |mut socket| {
+            while let Some(Ok(_)) = socket.recv().await {}
+            drop(head);
+        })
     });
     let (shutdown, clients) = start(Router::new().route("/", socket), &health);
     let upgrade = crate::streams::UPGRADE;
