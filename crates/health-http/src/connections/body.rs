@@ -2,17 +2,13 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http::{Response, StatusCode, Version};
 use http_body::{Body, Frame, SizeHint};
 
 use super::state::{Count, Kind, State};
-
-/// The largest piece of a response that HTTP/2 gets at once. The progress of a download is visible
-/// only when a piece has been written.
-const MAX_PIECE: usize = 64 << 10;
 
 /// A request body that counts while it waits for the client.
 pub(crate) struct Upload<B> {
@@ -63,8 +59,6 @@ pub(crate) struct Download<B> {
     body: B,
     request: Count,
     is_http1: bool,
-    /// The part of the last frame that HTTP/2 has yet to get.
-    rest: Bytes,
 }
 
 impl<B> Download<B> {
@@ -87,17 +81,16 @@ impl<B> Download<B> {
             body,
             request,
             is_http1,
-            rest: Bytes::new(),
         })
     }
 
-    /// The next piece for HTTP/2, which counts until it has been written.
+    /// Makes `data` count until HTTP/2 has written it.
     ///
     /// hyper drops the body once its last frame is queued, and flow control blocks no write. So
     /// nothing else shows that the response is still being sent.
-    fn next_piece(&mut self) -> Bytes {
+    fn track(&self, data: Bytes) -> Bytes {
         Bytes::from_owner(Piece {
-            data: self.rest.split_to(self.rest.len().min(MAX_PIECE)),
+            data,
             count: Count::new(&self.request.state, Kind::Sending),
         })
     }
@@ -111,10 +104,6 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Download<B> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
-        if !self.rest.is_empty() {
-            return Poll::Ready(Some(Ok(Frame::data(self.next_piece()))));
-        }
-
         let next = Pin::new(&mut self.body).poll_frame(cx);
         self.request.change(match next {
             Poll::Pending => Kind::Working,
@@ -124,20 +113,15 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Download<B> {
             return next;
         }
 
-        Poll::Ready(ready!(next).map(|frame| {
-            Ok(frame?.map_data(|data| {
-                self.rest = data;
-                self.next_piece()
-            }))
-        }))
+        next.map_ok(|frame| frame.map_data(|data| self.track(data)))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.rest.is_empty() && self.body.is_end_stream()
+        self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint() + SizeHint::with_exact(self.rest.len() as u64)
+        self.body.size_hint()
     }
 }
 

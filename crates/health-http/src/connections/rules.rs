@@ -17,6 +17,10 @@ const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// frame would cause a reset, which loses that response.
 pub(super) const DELIVERY: Duration = Duration::from_secs(15);
 
+/// A longer write of HTTP/2 is a part of a response. The reply to a ping has 17 bytes, and less
+/// than 100 in a TLS record.
+pub(super) const MAX_CONTROL_WRITE: usize = 256;
+
 /// What a connection does at a tick.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Activity {

@@ -40,6 +40,25 @@ impl<T, I> Connection<T, I> {
 }
 
 impl<T: Any, I> Connection<T, I> {
+    /// Runs `poll`, which writes `slices`.
+    fn write(
+        &mut self,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+        poll: impl FnOnce(&mut T, &mut Context<'_>) -> Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        let result = self.poll(cx, Operation::Write, |this, cx| {
+            match poll(&mut this.io, cx) {
+                Poll::Pending => this.retry_write(slices),
+                result @ Poll::Ready(_) => result,
+            }
+        });
+        if let Poll::Ready(Ok(bytes)) = result {
+            self.state.wrote(bytes);
+        }
+        result
+    }
+
     /// Writes to a TCP socket that has room, but does not report it yet.
     ///
     /// Linux reports room only when a third of the send buffer is free, which can be a megabyte. A
@@ -86,11 +105,8 @@ impl<T: AsyncWrite + Unpin + Any, I> AsyncWrite for Connection<T, I> {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.poll(cx, Operation::Write, |this, cx| {
-            match Pin::new(&mut this.io).poll_write(cx, bytes) {
-                Poll::Pending => this.retry_write(&[IoSlice::new(bytes)]),
-                result @ Poll::Ready(_) => result,
-            }
+        self.write(cx, &[IoSlice::new(bytes)], |io, cx| {
+            Pin::new(io).poll_write(cx, bytes)
         })
     }
 
@@ -99,11 +115,8 @@ impl<T: AsyncWrite + Unpin + Any, I> AsyncWrite for Connection<T, I> {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.poll(cx, Operation::Write, |this, cx| {
-            match Pin::new(&mut this.io).poll_write_vectored(cx, slices) {
-                Poll::Pending => this.retry_write(slices),
-                result @ Poll::Ready(_) => result,
-            }
+        self.write(cx, slices, |io, cx| {
+            Pin::new(io).poll_write_vectored(cx, slices)
         })
     }
 

@@ -9,7 +9,7 @@ use atomic_waker::AtomicWaker;
 use health_core::integration::util::lock;
 use tokio::time::Instant;
 
-use super::rules::{Activity, DELIVERY, Occupation, is_grace_over};
+use super::rules::{Activity, DELIVERY, MAX_CONTROL_WRITE, Occupation, is_grace_over};
 use crate::clock;
 
 /// The state that a connection shares with its requests and with the drain.
@@ -126,7 +126,15 @@ impl State {
         }
 
         self.quiet_ticks.store(0, SeqCst);
-        if operation == Operation::Write && self.is_http1.load(SeqCst) {
+        // A WebSocket has no bodies that could report its progress.
+        if self.is_held() {
+            self.moved();
+        }
+    }
+
+    /// Records a write, which is progress if it belongs to a response.
+    pub(super) fn wrote(&self, bytes: usize) {
+        if bytes > MAX_CONTROL_WRITE || self.is_http1.load(SeqCst) {
             self.moved();
         }
     }

@@ -1,11 +1,12 @@
 //! Servers in paused time, whose connections are in memory.
+#![allow(clippy::disallowed_methods, reason = "each client has a task")]
 
 use std::future::pending;
 use std::io;
 
 use axum::body::Bytes;
 use axum::extract::WebSocketUpgrade;
-use axum::http::request::Parts;
+use axum::http::{Request, request::Parts};
 use axum::routing::{any, get, post};
 use axum::{Router, serve::Listener};
 use health_core::Health;
@@ -17,6 +18,8 @@ use health_testkit::log::Log;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Duration, sleep};
+
+use crate::streams::UPGRADE;
 
 const STALLED: &str = "POST /upload HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nx";
 
@@ -41,10 +44,22 @@ impl Listener for Pipes {
 struct Clients(UnboundedSender<DuplexStream>);
 
 impl Clients {
-    async fn send(&self, text: &str) -> DuplexStream {
-        let (mut client, server) = duplex(1 << 16);
+    fn connect(&self) -> DuplexStream {
+        let (client, server) = duplex(1 << 16);
         self.0.send(server).unwrap();
+        client
+    }
+
+    async fn send(&self, text: &str) -> DuplexStream {
+        let mut client = self.connect();
         client.write_all(text.as_bytes()).await.unwrap();
+        client
+    }
+
+    async fn open_socket(&self) -> DuplexStream {
+        let request = format!("GET / HTTP/1.1\r\nhost: a\r\n{UPGRADE}\r\n");
+        let mut client = self.send(&request).await;
+        client.read_u8().await.unwrap();
         client
     }
 
@@ -126,6 +141,62 @@ async fn under_axums_own_server_the_report_blames_the_connection_that_holds_a_se
 }
 
 #[tokio::test(start_paused = true)]
+async fn many_slow_downloads_on_one_http2_connection_still_move() {
+    // How long each stream takes for a kilobyte, and the exit code.
+    for (pause, code) in [(Duration::from_secs(1), 124), (Duration::from_hours(1), 0)] {
+        let app = Router::new().route("/", get(async || vec![0_u8; 1 << 17]));
+        let (shutdown, clients) = start(app, &Health::new());
+        let handshake = h2::client::Builder::new()
+            .initial_window_size(1_000)
+            .handshake::<_, Bytes>(clients.connect());
+        let (mut client, connection) = handshake.await.unwrap();
+        tokio::spawn(connection);
+        for _ in 0..40 {
+            client = client.ready().await.unwrap();
+            let request = Request::get("http://a/").body(()).unwrap();
+            let (response, _) = client.send_request(request, true).unwrap();
+            let mut body = response.await.unwrap().into_body();
+            tokio::spawn(async move {
+                while let Some(Ok(data)) = body.data().await {
+                    sleep(pause).await;
+                    let _ = body.flow_control().release_capacity(data.len());
+                }
+            });
+        }
+
+        shutdown.request("test");
+        let report = shutdown.run().await;
+        assert_eq!(report.exit_code(), code, "{report}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_websocket_with_stop_still_moves_while_it_receives() {
+    const MESSAGE: &[u8] = b"\x82\x81\0\0\0\0x";
+
+    // The pause between the client's messages, and the exit code.
+    for (pause, code) in [(Duration::from_secs(1), 124), (Duration::from_hours(1), 0)] {
+        let socket = any(async |stop: Stop, upgrade: WebSocketUpgrade| {
+            upgrade.on_upgrade(async |mut socket| {
+                while let Some(Ok(_)) = socket.recv().await {}
+                drop(stop);
+            })
+        });
+        let (shutdown, clients) = start(Router::new().route("/", socket), &Health::new());
+        let mut client = clients.open_socket().await;
+        tokio::spawn(async move {
+            while client.write_all(MESSAGE).await.is_ok() {
+                sleep(pause).await;
+            }
+        });
+
+        shutdown.request("test");
+        let report = shutdown.run().await;
+        assert_eq!(report.exit_code(), code, "{report}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_websocket_that_ignores_the_shutdown_does_not_prolong_it() {
     let health = Health::new();
     // Some libraries keep the request's head for as long as the socket.
@@ -136,10 +207,7 @@ async fn a_websocket_that_ignores_the_shutdown_does_not_prolong_it() {
         })
     });
     let (shutdown, clients) = start(Router::new().route("/", socket), &health);
-    let upgrade = crate::streams::UPGRADE;
-    let request = format!("GET / HTTP/1.1\r\nhost: a\r\n{upgrade}\r\n");
-    let mut client = clients.send(&request).await;
-    client.read_u8().await.unwrap();
+    let _client = clients.open_socket().await;
 
     shutdown.request("test");
     let report = shutdown.run().await;
