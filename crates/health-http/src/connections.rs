@@ -26,7 +26,7 @@ use health_core::integration::util::{HumanDuration, lock};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-pub(crate) use self::body::{Download, Upload};
+pub(crate) use self::body::{Download, Head, Upload};
 use self::rules::{GRACE, TICK, Verdict};
 pub(crate) use self::socket::Connection;
 pub(crate) use self::state::{Count, Kind, State};

@@ -21,7 +21,7 @@ use tower_service::Service;
 
 pub use self::listener::Listener;
 use self::listener::{Key, incoming};
-use crate::connections::{self, Connections, Count, Download, Kind, Upload};
+use crate::connections::{self, Connections, Count, Download, Head, Kind, Upload};
 use crate::drain::{Drain, DrainLayer};
 
 /// Serves the services that `build` adds to a server, and closes the connections in a shutdown.
@@ -123,11 +123,11 @@ where
         };
 
         let in_flight = Count::new(&state, Kind::Working);
-        let version = request.version();
+        let head = Head::of(&request);
         let request = request.map(|body| Body::new(Upload::new(body, &state)));
         let response = self.inner.call(request);
         Box::pin(async move {
-            let response = Download::wrap(response.await?, in_flight, version);
+            let response = Download::wrap(response.await?, in_flight, head);
             Ok(response.map(Download::boxed_unsync))
         })
     }

@@ -21,7 +21,9 @@ use tower_service::Service;
 
 use super::paths::{has_endpoints, paths};
 use super::stop::Offer;
-use crate::connections::{Connection, Connections, Count, Download, Kind, Server, State, Upload};
+use crate::connections::{
+    Connection, Connections, Count, Download, Head, Kind, Server, State, Upload,
+};
 use crate::drain::{Drain, DrainLayer};
 use crate::service::HealthService;
 
@@ -147,7 +149,7 @@ impl App {
         state: &Arc<State>,
     ) -> impl Future<Output = Result<Response, Infallible>> + Send + use<> {
         let in_flight = Count::new(state, Kind::Working);
-        let version = request.version();
+        let head = Head::of(&request);
         Offer::add_to(&mut request, self.endpoints.health(), state);
         if !request.body().is_end_stream() {
             request = request.map(|body| Body::new(Upload::new(body, state)));
@@ -166,7 +168,7 @@ impl App {
             {
                 endpoints.warn_hidden(&path);
             }
-            Ok(Download::wrap(response, in_flight, version).map(Body::new))
+            Ok(Download::wrap(response, in_flight, head).map(Body::new))
         }
     }
 }

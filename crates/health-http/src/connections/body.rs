@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use http::{Response, StatusCode, Version};
+use http::{Method, Request, Response, StatusCode, Version};
 use http_body::{Body, Frame, SizeHint};
 
 use super::state::{Count, Kind, State};
@@ -54,6 +54,22 @@ impl<B: Body + Unpin> Body for Upload<B> {
     }
 }
 
+/// What a [`Download`] needs to know about its request.
+#[derive(Clone, Copy)]
+pub(crate) struct Head {
+    is_http1: bool,
+    is_connect: bool,
+}
+
+impl Head {
+    pub(crate) fn of<B>(request: &Request<B>) -> Self {
+        Self {
+            is_http1: request.version() < Version::HTTP_2,
+            is_connect: request.method() == Method::CONNECT,
+        }
+    }
+}
+
 /// A response body that keeps its request in flight.
 pub(crate) struct Download<B> {
     body: B,
@@ -62,15 +78,12 @@ pub(crate) struct Download<B> {
 }
 
 impl<B> Download<B> {
-    /// Wraps the body of the response to `request`, which had this `version`.
-    pub(crate) fn wrap(
-        response: Response<B>,
-        mut request: Count,
-        version: Version,
-    ) -> Response<Self> {
-        let is_http1 = version < Version::HTTP_2;
-        if is_http1 {
-            let is_upgraded = response.status() == StatusCode::SWITCHING_PROTOCOLS;
+    /// Wraps the body of the response to `request`, which had this `head`.
+    pub(crate) fn wrap(response: Response<B>, mut request: Count, head: Head) -> Response<Self> {
+        if head.is_http1 {
+            let status = response.status();
+            let is_upgraded =
+                status == StatusCode::SWITCHING_PROTOCOLS || head.is_connect && status.is_success();
             request.state.responds_in_http1(is_upgraded);
         } else {
             request.state.sent_http2_data();
@@ -80,7 +93,7 @@ impl<B> Download<B> {
         response.map(|body| Self {
             body,
             request,
-            is_http1,
+            is_http1: head.is_http1,
         })
     }
 

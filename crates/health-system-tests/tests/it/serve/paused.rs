@@ -4,7 +4,7 @@
 use std::future::pending;
 use std::io;
 
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
 use axum::extract::WebSocketUpgrade;
 use axum::http::{Request, request::Parts};
 use axum::routing::{any, get, post};
@@ -15,6 +15,7 @@ use health_http::HealthService;
 use health_http::axum::{RouterExt as _, Stop, serve};
 use health_shutdown::{Shutdown, StepResult};
 use health_testkit::log::Log;
+use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Duration, sleep};
@@ -213,6 +214,31 @@ async fn a_websocket_that_ignores_the_shutdown_does_not_prolong_it() {
     let report = shutdown.run().await;
     assert_eq!(report.exit_code(), 0, "{report}");
     assert_eq!(report.elapsed.as_secs(), 5, "{report}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tunnel_is_closed_like_a_websocket() {
+    let log = Log::up_to(tracing::Level::INFO);
+    let _capture = log.capture();
+    let app = Router::new().fallback(async |request: Request<Body>| {
+        tokio::spawn(async {
+            let tunnel = hyper::upgrade::on(request).await.unwrap();
+            TokioIo::new(tunnel).read_u8().await
+        });
+    });
+    let (shutdown, clients) = start(app, &Health::new());
+    let mut client = clients
+        .send("CONNECT a:1 HTTP/1.1\r\nhost: a\r\n\r\n")
+        .await;
+    client.read_u8().await.unwrap();
+
+    shutdown.request("test");
+    assert_eq!(shutdown.run().await.exit_code(), 0);
+    let text = log.text();
+    assert!(
+        text.contains("closing 1 connection that was upgraded"),
+        "{text}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
