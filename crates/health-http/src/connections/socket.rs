@@ -68,6 +68,9 @@ impl<T: Any, I> Connection<T, I> {
             && let Some(stream) = (&self.io as &dyn Any).downcast_ref::<TcpStream>()
             && let Ok(written) = SockRef::from(stream).send_vectored(slices)
         {
+            // HTTP/2 writes one frame at a time. With one write for each tick, filling the buffer
+            // would look like a client that reads.
+            self.state.allow_write_retry();
             return Poll::Ready(Ok(written));
         }
         Poll::Pending

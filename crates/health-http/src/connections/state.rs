@@ -152,6 +152,10 @@ impl State {
         has_expired || self.is_released.load(SeqCst)
     }
 
+    pub(super) fn allow_write_retry(&self) {
+        self.should_retry_write.store(true, SeqCst);
+    }
+
     pub(super) fn take_write_retry(&self) -> bool {
         self.should_retry_write.swap(false, SeqCst)
     }
@@ -260,7 +264,7 @@ impl State {
             self.read.waker.wake();
         }
         if self.write.is_pending.load(SeqCst) {
-            self.should_retry_write.store(true, SeqCst);
+            self.allow_write_retry();
             self.write.waker.wake();
         }
     }

@@ -17,6 +17,11 @@ use crate::streams::UPGRADE;
 const JOBS: usize = 20;
 const HALF_A_HEADER: &str = "POST /upload HTTP/1.1\r\nhost: a\r\n";
 const HTTP2_PREFACE: &str = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+/// Opens both windows to 1 GiB, and requests `/megabytes/32`.
+const HTTP2_DOWNLOAD: &str = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\
+    \0\0\x06\x04\0\0\0\0\0\0\x04\x40\0\0\0\
+    \0\0\x04\x08\0\0\0\0\0\x40\0\0\0\
+    \0\0\x1d\x01\x05\0\0\0\x01\x02\x03GET\x06\x04http\x04\x0d/megabytes/32\x01\x01a";
 const PAUSE: Duration = Duration::from_secs(8);
 
 const IDLE: &str = "closed 1 connection that was idle for 2 s";
@@ -52,6 +57,7 @@ const REQUESTS: &[Row] = &[
     ("a handler that still works", |s| s.stall(&get("/sleep/99")), false, 124, Some(IN_USE)),
     ("the same with a pipelined request", |s| s.stall(&get("/sleep/99").repeat(2)), false, 124, Some(IN_USE)),
     ("HTTP/2: an unread response, with pings", |s| s.http2("/megabytes/1", Http2::Stalls), false, 0, Some(STALLED)),
+    ("HTTP/2: an unread response that fills the socket", |s| s.stall(HTTP2_DOWNLOAD), false, 0, Some(STALLED)),
     ("HTTP/2: a download that pauses", |s| s.http2("/megabytes/1", Http2::Pauses), true, 0, None),
     ("HTTP/2: a download that still moves", |s| s.http2("/megabytes/32", Http2::Crawls), false, 124, Some(IN_USE)),
     ("HTTP/2: a handler that still works", |s| s.http2("/sleep/99", Http2::Stalls), false, 124, Some(IN_USE)),
