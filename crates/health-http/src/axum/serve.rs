@@ -57,7 +57,7 @@ use crate::service::HealthService;
 /// | Its upload or download has stalled. | It is cut off when the time ends. | 0 |
 /// | Its handler still works, or its transfer still moves. | It is cut off when the time ends, and the handler is dropped. | 124 |
 /// | It is a WebSocket whose handler holds [`Stop`](super::Stop). | It counts as a request. | as above |
-/// | It is any other WebSocket. | Its waiting reads fail once the requests have ended, and its writes when their time ends. | 0 |
+/// | It is any other WebSocket in HTTP/1, or a tunnel. | Its waiting reads fail once the requests have ended, and its writes when their time ends. | 0 |
 ///
 /// Each close is logged. An HTTP/2 connection counts as a download for 15 s after its last data,
 /// which may still be in the kernel.

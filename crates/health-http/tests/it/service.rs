@@ -215,11 +215,10 @@ async fn probing_a_node_that_was_not_started_warns_once_without_waiting_for_the_
         let warnings = || log.lines_with("Health::start");
         until("the warning", || !warnings().is_empty());
         assert_eq!(warnings().len(), 1, "{path}");
-        assert!(
-            warnings()[0].contains("WARN health-log"),
-            "{:?}",
-            warnings()
-        );
+        // The subscriber pads the name to that of the longest thread that has logged so far.
+        let line = warnings().concat();
+        let level_and_thread: Vec<_> = line.split_whitespace().skip(1).take(2).collect();
+        assert_eq!(level_and_thread, ["WARN", "health-log"], "{line}");
     }
 }
 
