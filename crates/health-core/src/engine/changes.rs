@@ -106,7 +106,7 @@ impl Engine {
                 reason: (to != NodeStatus::Healthy).then(|| verdict.message.to_string()),
                 count,
                 error: None,
-                kind: EntryKind::of_probe(from, to),
+                kind: EntryKind::of_probe(probe, from, to),
             };
             let observation = filter.observe(to, now.mono);
             let timeline = &mut self.changes.timeline;

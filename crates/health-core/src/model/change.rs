@@ -80,8 +80,10 @@ pub(crate) enum EntryKind {
     /// Any other change that leaves readiness and liveness as they are.
     Minor,
     Leader,
+    /// The node's status began or ceased to fail, which it can do while the node stays ready.
+    Status,
     /// A check that can fail readiness or liveness began or ceased to fail.
     Cause,
-    /// A probe began or ceased to fail.
+    /// Readiness or liveness began or ceased to fail.
     Outage,
 }

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::model::change::{Change, EntryKind, Subject};
-use crate::model::status::{CheckStatus, NodeStatus};
+use crate::model::status::{CheckStatus, NodeStatus, Probe};
 
 /// How many entries the timeline keeps.
 const MAX_ENTRIES: usize = 200;
 
 impl EntryKind {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::Outage,
         Self::Cause,
+        Self::Status,
         Self::Leader,
         Self::Minor,
         Self::Freshness,
@@ -30,10 +31,11 @@ impl EntryKind {
         }
     }
 
-    pub(crate) fn of_probe(from: NodeStatus, to: NodeStatus) -> Self {
+    pub(crate) fn of_probe(probe: Probe, from: NodeStatus, to: NodeStatus) -> Self {
         use NodeStatus::{Degraded, Healthy};
         match (from, to) {
             (Healthy | Degraded, Healthy | Degraded) => Self::Minor,
+            _ if probe == Probe::Health => Self::Status,
             _ => Self::Outage,
         }
     }

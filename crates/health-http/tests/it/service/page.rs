@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use health_core::integration::extensions::MaintenanceRequest;
-use health_core::{Health, Reporter, ReporterSpec};
+use health_core::{Health, Probe, Reporter, ReporterSpec};
 use health_http::HealthService;
 use serde_json::Value;
 use tokio::time::sleep;
@@ -213,6 +213,29 @@ async fn outages_and_their_causes_outlast_brief_failures_that_only_degrade_the_n
     // A failure that caused no outage has made room.
     assert!(!statuses(&state, "cache").contains("unhealthy"));
     assert_eq!(state["transitions"][1]["subject"], "slow");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_outlasts_failures_that_leave_an_unhealthy_node_ready() {
+    let (health, service) = node();
+    let db = healthy(&health, ReporterSpec::new("db").critical());
+    let memory = ReporterSpec::new("memory").critical().probes(Probe::Health);
+    let memory = healthy(&health, memory);
+    health.start().unwrap();
+    db.set_unhealthy("gone");
+    db.set_healthy();
+
+    for _ in 0..100 {
+        sleep(Duration::from_mins(1)).await;
+        memory.set_unhealthy("full");
+        memory.set_healthy();
+    }
+
+    let state = state(&service).await;
+    assert_eq!(statuses(&state, "readiness"), "healthy unhealthy healthy");
+    assert_eq!(statuses(&state, "db"), "unhealthy healthy");
+    assert!(statuses(&state, "the node").ends_with("unhealthy healthy"));
+    assert!(state["dropped_transitions"].as_u64() > Some(0));
 }
 
 #[tokio::test]
