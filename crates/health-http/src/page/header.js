@@ -116,8 +116,9 @@ function renderLost(cause) {
   setText($("lost-alert"), cause ? `✕ Cannot update: ${cause}.` : "✕ Connection lost.");
   setText($("announcement"), "");
   setText($("connection"), cause ? "not updating" : "connection lost");
-  if (node) updateAges();
-  else setText($("lost-age"), "No data has arrived yet. Retrying.");
+  if (node) return updateAges();
+  setText($("node-message"), "");
+  setText($("lost-age"), "No data has arrived yet. Retrying.");
 }
 
 function renderDataAge() {

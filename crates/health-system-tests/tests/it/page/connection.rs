@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
+use axum::routing::get;
 use axum::{Router, body::Body, extract::Request, http::StatusCode, middleware::map_response};
 use futures_util::{StreamExt, stream};
 use health_http::{HealthService, axum::RouterExt};
@@ -172,6 +173,28 @@ fn a_response_without_the_state_is_named_as_the_cause() {
 
         proxy.send_replace(None);
         browser.until(&format!("(refresh(), {LIVE})")).await;
+    });
+}
+
+#[test]
+fn a_refused_first_request_ends_the_loading() {
+    let served = Served::new(|service| service);
+    browse(async |browser| {
+        let service = HealthService::builder(&served.health).details().build();
+        let app = Router::new()
+            .route("/health/ui/state", get(StatusCode::NOT_FOUND))
+            .fallback(async move |request: Request| service.respond(&request));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("http://{}", listener.local_addr().unwrap());
+        served
+            .health
+            .spawn(async { axum::serve(listener, app).await.unwrap() });
+
+        browser.go_to(&address).await;
+        browser.until(LOST).await;
+        let header = browser.text("header").await;
+        assert!(header.contains("(404)"), "{header}");
+        assert!(!header.contains("Loading"), "{header}");
     });
 }
 
@@ -368,7 +391,7 @@ fn an_event_source_reconnects_after_a_shutdown_has_cut_off_its_stream() {
         let body = Body::from_stream(event.chain(stream::pending()));
         ([("content-type", "text/event-stream")], body)
     };
-    let app = Router::new().route("/news", axum::routing::get(news));
+    let app = Router::new().route("/news", get(news));
     let app = app.with_health(HealthService::builder(&health).details());
     let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0"));
     let listener = listener.unwrap();
