@@ -174,7 +174,8 @@ fn is_host_and_port(text: &str) -> bool {
     let Some((host, port)) = text.rsplit_once(':') else {
         return false;
     };
-    !host.is_empty() && !host.contains([':', '@']) && port.parse::<u16>().is_ok()
+    let is_allowed = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_');
+    !host.is_empty() && host.chars().all(is_allowed) && port.parse::<u16>().is_ok()
 }
 
 impl fmt::Display for Address {
@@ -231,6 +232,7 @@ mod tests {
             ("0.0.0.0:0", Address::Tcp(([0, 0, 0, 0], 0).into())),
             ("[::1]:80", Address::Tcp("[::1]:80".parse().unwrap())),
             ("localhost:80", Address::Named("localhost:80".to_owned())),
+            ("a-1.b_c:80", Address::Named("a-1.b_c:80".to_owned())),
             ("unix:/run/x", Address::Unix("/run/x".into())),
             ("unix:x", Address::Unix("x".into())),
         ];
@@ -249,9 +251,13 @@ mod tests {
             "a:http",
             "unix:",
             "http://a:80",
+            "hunter2",
+            "redis://a?password=hunter2",
+            "password=hunter2 host=db:5432",
         ] {
-            let error = text.parse::<Address>().unwrap_err();
-            assert!(error.to_string().contains("HOST:PORT"), "{text}: {error}");
+            let error = text.parse::<Address>().unwrap_err().to_string();
+            assert!(error.contains("HOST:PORT"), "{text}: {error}");
+            assert!(!error.contains("hunter2"), "{error}");
         }
     }
 }

@@ -8,8 +8,8 @@ use health_core::integration::util::debug_as_sentence;
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum BindError {
-    /// The address is malformed.
-    #[error("`{address}` is not an address; expected HOST:PORT, [IPV6]:PORT or unix:PATH")]
+    /// The address is malformed. The message omits it, because it may be a misplaced secret.
+    #[error("invalid address to listen on; expected HOST:PORT, [IPV6]:PORT or unix:PATH")]
     #[non_exhaustive]
     Invalid {
         /// The address as given, without a user and a password.

@@ -50,6 +50,11 @@ fn an_error_names_the_flag_but_not_the_value() {
             "cluster_node|--store=a|--listen=app:hunter2@localhost",
             "listen",
         ),
+        ("node|--listen=hunter2", "HOST:PORT"),
+        ("node|--listen=redis://db?password=hunter2", "HOST:PORT"),
+        ("cluster_node|--store=a|--listen=hunter2", "--listen"),
+        ("cluster_node|--peer-listen=hunter2", "--peer-listen"),
+        ("cluster_node|--peer-advertise=hunter2", "--peer-advertise"),
         (&operators, "--operators"),
     ] {
         let error = refusal(line);
