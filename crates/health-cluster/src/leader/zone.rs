@@ -35,6 +35,12 @@ impl From<String> for JobZone {
     }
 }
 
+impl From<&String> for JobZone {
+    fn from(name: &String) -> Self {
+        name.as_str().into()
+    }
+}
+
 impl JobZone {
     /// The name of the zone, if it is unknown.
     pub(super) fn unknown_name(&self) -> Option<&str> {

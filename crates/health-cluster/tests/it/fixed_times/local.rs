@@ -124,5 +124,6 @@ async fn a_local_time_needs_a_known_zone_and_whole_days() {
     let error = spawn(every(DAY).at_local(DAY, berlin())).unwrap_err();
     assert_eq!(error, JobError::InvalidOffset("report".into()));
 
-    spawn(every(7 * DAY).at_local(3 * DAY, "\u{feff}Europe/Berlin\n")).unwrap();
+    let configured = String::from("\u{feff}Europe/Berlin\n");
+    spawn(every(7 * DAY).at_local(3 * DAY, &configured)).unwrap();
 }
