@@ -15,7 +15,7 @@ use super::heartbeat_age::HeartbeatAge;
 use super::heartbeat_table::{Heartbeat, HeartbeatTable, NOT_REPLICATED};
 use super::link::{Link, cluster_view, has_replica};
 use super::primary::Primary;
-use super::reading::reading;
+use super::reading::{add_doubt, reading};
 use super::reset::{ResetWatch, SKIPPED, may_have_skipped};
 use super::topology::Server;
 use super::transactions::Gtids;
@@ -390,8 +390,7 @@ impl LagSource for MysqlHeartbeat {
             Some(channel) => reading(&self.name, sample, channel, None),
             None => FollowerReading::new(&self.name, sample),
         };
-        // The cause of a lag is more urgent.
-        reading.remark = reading.remark.or(doubt.map(str::to_owned));
+        add_doubt(&mut reading, doubt);
         Ok(Readings::new().follower(reading).leader(newest, primary.id))
     }
 }

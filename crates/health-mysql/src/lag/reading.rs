@@ -5,6 +5,7 @@ use std::time::Duration;
 use health_core::integration::util::HumanDuration;
 use health_lag::{FollowerReading, Sample, SourceError};
 
+use super::reset::SKIPPED;
 use crate::replication::Channel;
 
 /// The reading of a channel. `upstream` is the channel of a primary that is itself a replica.
@@ -28,6 +29,15 @@ pub(super) fn reading(
     match cause(channel, upstream) {
         Some(cause) => reading.remark(cause),
         None => reading,
+    }
+}
+
+/// Says why the positions prove nothing. The cause of a lag is more urgent, but must not hide that
+/// a running replica needs a repair: a configured delay never ends.
+pub(super) fn add_doubt(reading: &mut FollowerReading, doubt: Option<&str>) {
+    let runs = reading.sample.as_ref().is_ok_and(|sample| !sample.stopped);
+    if reading.remark.is_none() || (runs && doubt == Some(SKIPPED)) {
+        reading.remark = doubt.map(str::to_owned);
     }
 }
 

@@ -14,7 +14,7 @@ use health_lag::{
 
 use super::heartbeat_table::HeartbeatTable;
 use super::primary::Primary;
-use super::reading::reading;
+use super::reading::{add_doubt, reading};
 use super::reported_lag::ReportedLag;
 use super::reset::{ResetWatch, SKIPPED, may_have_skipped};
 use super::snapshots::LeaderSnapshots;
@@ -290,8 +290,7 @@ impl LagSource for MysqlReplica {
         let sample = sample.reported_lag(reported);
 
         let mut reading = reading(&self.name, Ok(sample), channel, upstream.as_ref());
-        // The cause of a lag is more urgent.
-        reading.remark = reading.remark.or(remark.map(str::to_owned));
+        add_doubt(&mut reading, remark);
         Ok(readings.follower(reading))
     }
 }

@@ -417,6 +417,33 @@ async fn a_replica_that_skips_writes_after_a_reset_is_not_current_until_it_is_re
     assert_caught_up(&source).await;
 }
 
+/// The primary is never idle for long enough to send a heartbeat.
+#[tokio::test]
+async fn a_delayed_replica_is_told_a_cure_for_a_reset_that_works() {
+    let (primary, replica) = pair().await;
+    write(&primary, 20).await;
+    let source = by_gtid(&replica, &primary);
+    assert_caught_up(&source).await;
+    on(&replica, "STOP REPLICA").await;
+    let delay = mariadb_or_mysql(
+        "CHANGE MASTER TO master_delay = 1",
+        "CHANGE REPLICATION SOURCE TO source_delay = 1",
+    );
+    on(&replica, delay).await;
+
+    reset(&primary).await;
+    source.remarked("replication is stopped").await;
+    write(&primary, 40).await;
+    on(&replica, "START REPLICA").await;
+    assert_remembers_reset(&source).await;
+    source.remarked("run RESET REPLICA ALL").await;
+
+    on(&replica, "STOP REPLICA; RESET REPLICA ALL").await;
+    source.unknown("is not a replica").await;
+    follow(&replica, &primary, "").await;
+    assert_caught_up(&source).await;
+}
+
 #[tokio::test]
 async fn a_position_from_a_session_is_not_proven_by_a_sample_from_before_a_reset() {
     let (primary, replica) = pair().await;
