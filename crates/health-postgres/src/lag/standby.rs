@@ -31,10 +31,10 @@ const IDENTITY_SQL: &str = concat!(
 );
 const FROM_CONTROL_FILE: &str = "FROM pg_catalog.pg_control_system()";
 
-/// Whether the server sends its log to any standby. This needs no privileges.
-const SENDS_LOG_SQL: &str = "EXISTS (SELECT FROM pg_catalog.pg_stat_replication r \
-    LEFT JOIN pg_catalog.pg_replication_slots s ON s.active_pid = r.pid \
-    WHERE s.slot_type IS DISTINCT FROM 'logical')";
+/// Whether the server sends its log to any standby. A logical sender has a database, but not always
+/// a slot. This needs no privileges.
+const SENDS_LOG_SQL: &str = "EXISTS (SELECT FROM pg_catalog.pg_stat_replication \
+    JOIN pg_catalog.pg_stat_activity a USING (pid) WHERE a.datid IS NULL)";
 
 const NOT_A_STANDBY: &str = "postgres is a primary where a standby is expected";
 

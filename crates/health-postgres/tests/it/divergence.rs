@@ -1,5 +1,6 @@
 //! Two promotions give two histories with the same timeline number.
 
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use health_core::Health;
@@ -205,6 +206,18 @@ async fn a_standby_that_follows_another_primary_is_not_proven_by_its_progress() 
         })
         .await;
 
+    // A subscriber that copies a table has such a sender, without a slot. It is not a standby.
+    let mut subscriber = Command::new("psql")
+        .args(["--host=127.0.0.1", "--username=postgres", "--no-psqlrc"])
+        .arg(format!("--port={}", primary.port))
+        .arg("--dbname=dbname=postgres replication=database")
+        .env("PGPASSWORD", PASSWORD)
+        .stdin(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let has_sender = "SELECT count(*) = 1 FROM pg_stat_replication";
+    wait_until_true(&admin(primary.port).await, has_sender).await;
+
     write_to(&primary, 3_000).await;
     watcher.assert_lacks(lost).await;
     let new = Watcher::with_primary(&standby, &primary);
@@ -217,6 +230,9 @@ async fn a_standby_that_follows_another_primary_is_not_proven_by_its_progress() 
             .await;
         watcher.assert_lacks(lost).await;
     }
+
+    // This closes the input of `psql`.
+    subscriber.wait().unwrap();
     for server in [standby, mistaken, primary] {
         end(server);
     }
