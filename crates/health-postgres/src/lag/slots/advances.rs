@@ -52,15 +52,14 @@ impl Inactive {
     /// `position` is `None` while the slot is active. The last confirmation of a consumer that
     /// disconnects is therefore not mistaken for an advance.
     fn after(earlier: Option<Self>, position: Option<u64>, end: u64, now: Instant) -> Option<Self> {
-        let recent = earlier
-            .and_then(|earlier| earlier.advanced_at)
-            .filter(|at| now.duration_since(*at) < OVERDUE);
+        let last = earlier.and_then(|earlier| earlier.advanced_at);
+        let recent = last.filter(|at| now.duration_since(*at) < OVERDUE);
         let Some(position) = position else {
             return earlier.filter(|_| recent.is_some());
         };
 
         let has_advanced = earlier.is_some_and(|earlier| position > earlier.position);
-        let keeps_up = recent.is_some() && position >= end;
+        let keeps_up = last.is_some() && position >= end;
         Some(Self {
             position,
             advanced_at: (has_advanced || keeps_up).then_some(now).or(recent),
@@ -85,11 +84,12 @@ mod tests {
             ("after that", 21, Some(30), 30, true),
             ("an idle primary", 40, Some(30), 30, true),
             ("still idle", 59, Some(30), 30, true),
-            ("a missed advance", 78, Some(30), 40, true),
-            ("another", 79, Some(30), 40, false),
-            ("advanced again", 80, Some(40), 40, true),
-            ("a consumer takes over", 100, None, 50, false),
-            ("it has left", 101, Some(50), 50, false),
+            ("after a minute without a poll", 119, Some(30), 30, true),
+            ("a missed advance", 138, Some(30), 40, true),
+            ("another", 139, Some(30), 40, false),
+            ("advanced again", 140, Some(40), 40, true),
+            ("a consumer takes over", 160, None, 50, false),
+            ("it has left", 161, Some(50), 50, false),
         ] {
             slot = Inactive::after(slot, position, end, origin + Duration::from_secs(second));
             let actual = slot.is_some_and(|slot| slot.advanced_at.is_some());
