@@ -19,10 +19,10 @@ use super::streak::{EndedRun, FailureStreak};
 /// If a check blocks its thread, the engine reports the timeout this long after the deadline.
 const TIMEOUT_GRACE: Duration = Duration::from_millis(100);
 
-/// The first 500 checks of a node share five slots for each interval, later ones fifty.
-const FIRST_SLOTS: u64 = 5;
-const MORE_SLOTS: u64 = 50;
-const MORE_SLOTS_FROM: u64 = 500;
+/// Each block of checks shares five slots for each interval. The 100 results of a slot fit into the
+/// backlog of a subscriber.
+const SLOTS: u64 = 5;
+const BLOCK: u64 = 500;
 
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
@@ -160,12 +160,10 @@ impl Schedule {
 
 /// The offset of the node's `index`-th check within an interval.
 fn offset(index: u64, interval: u64) -> u64 {
-    let slots = if index < MORE_SLOTS_FROM {
-        FIRST_SLOTS
-    } else {
-        MORE_SLOTS
-    };
-    interval / slots * (index % slots)
+    let width = interval / SLOTS;
+    // Reversing its low byte puts a block halfway between earlier ones: 0, 1/2, 1/4, 3/4.
+    let shift = (index / BLOCK).reverse_bits() >> 56;
+    width * (index % SLOTS) + width / 256 * shift
 }
 
 /// The next slot of the `index`-th check after `now`. Slots that were missed during a long run
@@ -234,11 +232,12 @@ mod tests {
             slots
         };
         assert_eq!(spread(100).values().copied().collect::<Vec<_>>(), [20; 5]);
-        assert!(
-            spread(10_000).values().all(|count| *count <= 290),
-            "{:?}",
-            spread(10_000)
-        );
+        assert_eq!(spread(10_000).into_values().collect::<Vec<_>>(), [100; 100]);
+
+        // Slots that are close together would run as one.
+        let starts: Vec<_> = spread(10_000).into_keys().collect();
+        let mut gaps = starts.array_windows().map(|[a, b]| b.since(*a));
+        assert!(gaps.all(|gap| gap >= interval / 200), "{starts:?}");
     }
 
     #[test]
