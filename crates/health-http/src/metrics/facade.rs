@@ -60,11 +60,20 @@ pub fn publish(health: &Health) -> io::Result<()> {
         warning.log_if_due();
     };
     update_periodically(health, update).inspect_err(|_| health.detach(NAME))?;
+
     // A quick shutdown may flush the exporter before the next periodic update.
+    let mut last = health.lifecycle();
     let mut events = peek::subscribe(health);
     health.spawn(async move {
         while let Some(event) = events.next().await {
-            if let EventKind::Lifecycle { .. } | EventKind::Missed { .. } = event.kind {
+            // An update takes time in proportion to the checks. One for each loss of events would
+            // cause the next loss.
+            let lifecycle = match &event.kind {
+                EventKind::Lifecycle { to, .. } => *to,
+                EventKind::Missed { report, .. } => report.lifecycle,
+                _ => continue,
+            };
+            if mem::replace(&mut last, lifecycle) != lifecycle {
                 publisher.update();
             }
         }

@@ -1,12 +1,13 @@
 //! The `metrics` crate with its Prometheus exporter. A test that needs the global recorder has a
 //! separate process.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use health_core::extension::{Extension, Metric};
-use health_core::{CheckExt, Health, ReporterSpec, check_fn};
+use health_core::{CheckExt, Health, Outcome, ReporterSpec, check_fn};
 use health_http::metrics::publish;
 use health_testkit::harness::{alone, block_on, until, until_async};
 use metrics_exporter_prometheus::PrometheusBuilder;
@@ -170,6 +171,43 @@ fn a_dropped_node_is_not_ready() {
             until("the last update", || ready() == 0.0);
         },
     );
+}
+
+#[test]
+fn lost_events_cause_an_update_only_for_a_new_lifecycle() {
+    thread_local!(static UPDATES: Cell<u32> = const { Cell::new(0) });
+    struct UpdatesOnRuntime;
+    impl Extension for UpdatesOnRuntime {
+        fn metrics(&self) -> Vec<Metric> {
+            UPDATES.set(UPDATES.get() + 1);
+            Vec::new()
+        }
+    }
+
+    let test = "facade::lost_events_cause_an_update_only_for_a_new_lifecycle";
+    alone(test, || {
+        block_on(async {
+            let health = Health::new();
+            let queue = health
+                .register_reporter(ReporterSpec::new("queue"))
+                .unwrap();
+            health.attach("updates", UpdatesOnRuntime).unwrap();
+            health.start().unwrap();
+            publish(&health).unwrap();
+            let updates_after_burst = async || {
+                UPDATES.set(0);
+                for _ in 0..300 {
+                    queue.report(Outcome::healthy());
+                }
+                tokio::task::yield_now().await;
+                UPDATES.get()
+            };
+            assert_eq!(updates_after_burst().await, 0);
+
+            health.begin_shutdown();
+            assert_eq!(updates_after_burst().await, 1);
+        });
+    });
 }
 
 /// Counts how often the metrics of a node are collected.
