@@ -11,10 +11,11 @@ mod microprofile;
 pub(crate) mod native;
 pub(crate) mod time;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use health_core::integration::json::Object;
 use health_core::{CheckState, CheckStatus, NodeStatus, Probe, Report};
 use serde::Serialize;
 
@@ -168,7 +169,7 @@ pub(crate) fn is_passing(check: &CheckState) -> bool {
 fn check_map<'a, V>(
     checks: &'a [Arc<CheckState>],
     value: impl Fn(&'a CheckState) -> V,
-) -> BTreeMap<&'a str, V> {
+) -> Object<&'a str, V> {
     checks
         .iter()
         .map(|check| (check.name(), value(check)))

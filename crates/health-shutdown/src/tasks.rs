@@ -130,16 +130,16 @@ impl Tasks {
     /// Aborts and forgets the tasks whose origin is `last` or an earlier one, and names them for
     /// the report.
     fn abort_up_to(&self, last: Origin) -> Vec<String> {
-        let mut aborted = BTreeMap::new();
+        let mut aborted = Vec::new();
         self.0.send_modify(|registry| {
             let selected = registry.running.extract_if(.., |key, _| key.0 <= last);
-            aborted = selected.collect();
+            aborted.extend(selected.map(|(_, task)| task));
         });
 
-        for handle in aborted.values().filter_map(|task| task.handle.as_ref()) {
+        for handle in aborted.iter().filter_map(|task| task.handle.as_ref()) {
             handle.abort();
         }
-        describe(aborted.values().map(|task| &*task.name))
+        describe(aborted.iter().map(|task| &*task.name))
     }
 
     /// Changes the registry without notifying the waiters.

@@ -4,7 +4,6 @@
 #![allow(missing_docs, reason = "`docs/formats.md` describes the fields")]
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
@@ -36,7 +35,7 @@ pub struct ReportJson<'a> {
     last_update: Timestamp,
     version: &'a str,
     node_id: &'a str,
-    checks: BTreeMap<&'a str, &'a CheckState>,
+    checks: Object<&'a str, &'a CheckState>,
 }
 
 impl<'a> From<&'a Report> for ReportJson<'a> {
@@ -193,4 +192,33 @@ impl Serialize for Timestamp {
 /// which every JSON reader with 64-bit integers can hold.
 pub fn nanos(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
+}
+
+/// A JSON object whose entries keep their order. The checks of a report are sorted already, so they
+/// need no map.
+#[derive(Debug)]
+pub struct Object<K, V>(Vec<(K, V)>);
+
+impl<K, V> Object<K, V> {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl<K, V> Default for Object<K, V> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<K, V> FromIterator<(K, V)> for Object<K, V> {
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
+        Self(entries.into_iter().collect())
+    }
+}
+
+impl<K: Serialize, V: Serialize> Serialize for Object<K, V> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(key, value)| (key, value)))
+    }
 }

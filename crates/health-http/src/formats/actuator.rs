@@ -4,9 +4,10 @@
 //! wrong. Spring has no degraded status: that is `UP` with a description.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use health_core::integration::json::Object;
 use health_core::{CheckState, CheckStatus, NodeStatus};
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -27,8 +28,8 @@ struct Composite<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     description: Option<&'a str>,
     /// Spring omits the key if there are no components.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    components: BTreeMap<&'a str, Indicator<'a>>,
+    #[serde(skip_serializing_if = "Object::is_empty")]
+    components: Object<&'a str, Indicator<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     groups: Option<BTreeSet<&'a str>>,
 }

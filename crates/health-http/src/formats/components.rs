@@ -5,8 +5,8 @@
 //! not ready has a `message`, and so has a node in maintenance.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
+use health_core::integration::json::Object;
 use health_core::{
     CheckState, CheckStatus, NodeStatus,
     model::{Cause, Lifecycle},
@@ -29,7 +29,7 @@ struct App<'a> {
     status: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<&'a str>,
-    components: BTreeMap<&'a str, Component<'a>>,
+    components: Object<&'a str, Component<'a>>,
 }
 
 #[derive(Serialize)]

@@ -6,9 +6,9 @@
 //! it as the separator; `componentId` is the unchanged name.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use health_core::integration::json::Object;
 use health_core::{CheckState, CheckStatus, NodeStatus};
 use serde::Serialize;
 use serde_json::Value;
@@ -37,7 +37,7 @@ struct Document<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     output: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    checks: Option<BTreeMap<String, [Reading<'a>; 1]>>,
+    checks: Option<Object<String, [Reading<'a>; 1]>>,
 }
 
 #[derive(Serialize)]
@@ -130,7 +130,7 @@ fn render_check(check: &CheckState) -> Vec<u8> {
     json(&Document {
         status: reading.status,
         output: reading.output.as_deref(),
-        checks: Some([entry(check)].into()),
+        checks: Some(Object::from_iter([entry(check)])),
         ..Document::default()
     })
 }
