@@ -35,6 +35,10 @@ use crate::clock;
 /// The future that `Shutdown::serve` runs.
 pub(crate) type Server<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
+/// Starts a server with its stop signal. It is boxed, because an `impl FnOnce` would keep borrowing
+/// the `Health` from which it was made.
+pub(crate) type Start<S, T> = Box<dyn FnOnce(S) -> Server<T> + Send>;
+
 /// The connections of one server, by a key of its choice.
 #[derive(Debug)]
 pub(crate) struct Connections<K> {

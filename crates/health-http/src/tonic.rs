@@ -21,7 +21,7 @@ use tower_service::Service;
 
 pub use self::listener::Listener;
 use self::listener::{Key, incoming};
-use crate::connections::{self, Connections, Count, Download, Head, Kind, Upload};
+use crate::connections::{Connections, Count, Download, Head, Kind, Start, Upload};
 use crate::drain::{Drain, DrainLayer};
 
 /// Serves the services that `build` adds to a server, and closes the connections in a shutdown.
@@ -42,7 +42,7 @@ pub fn serve<I, F, L, B, S>(
     listener: I,
     health: &Health,
     build: F,
-) -> impl FnOnce(S) -> connections::Server<Result<(), BoxError>> + use<I, F, L, B, S>
+) -> Start<S, Result<(), BoxError>>
 where
     I: Listener,
     F: FnOnce(Server<Stack<Tracked<DrainLayer>, Identity>>) -> Result<Router<L>, BoxError>,
@@ -59,11 +59,11 @@ where
     let router = build(Server::builder().layer(layer));
     let incoming = incoming(listener, Arc::clone(&connections));
 
-    move |stop| {
+    Box::new(move |stop| {
         connections.run(stop, |stop| {
             Box::pin(async { Ok(router?.serve_with_incoming_shutdown(incoming, stop).await?) })
         })
-    }
+    })
 }
 
 /// The layer that [`serve`] adds, and its service. It counts each call in its connection.

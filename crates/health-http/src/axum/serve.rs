@@ -22,7 +22,7 @@ use tower_service::Service;
 use super::paths::{has_endpoints, paths};
 use super::stop::Offer;
 use crate::connections::{
-    Connection, Connections, Count, Download, Head, Kind, Server, State, Upload,
+    Connection, Connections, Count, Download, Head, Kind, Start, State, Upload,
 };
 use crate::drain::{Drain, DrainLayer};
 use crate::service::HealthService;
@@ -71,11 +71,7 @@ use crate::service::HealthService;
 /// Panics if `app` already has the endpoints from [`with_health`](super::RouterExt::with_health),
 /// and in the other cases in which that method panics.
 #[track_caller]
-pub fn serve<L, E, S>(
-    listener: L,
-    app: Router,
-    endpoints: E,
-) -> impl FnOnce(S) -> Server<io::Result<()>> + use<L, E, S>
+pub fn serve<L, E, S>(listener: L, app: Router, endpoints: E) -> Start<S, io::Result<()>>
 where
     L: Listener<Addr: Clone + Debug + Sync + 'static>,
     E: Into<HealthService>,
@@ -98,7 +94,7 @@ where
         )))
     });
 
-    move |stop| {
+    Box::new(move |stop| {
         let connections = Connections::new();
         let listener = OwningListener {
             listener,
@@ -109,7 +105,7 @@ where
             let server = ::axum::serve(listener, connect).with_graceful_shutdown(stop);
             Box::pin(server.into_future())
         })
-    }
+    })
 }
 
 /// The application's routes together with the endpoints.
