@@ -221,12 +221,12 @@ fn neither_checks_nor_the_node_push_the_other_out_of_the_timeline() {
     }
     assert_eq!(kinds(&engine), (198, 2, 102));
 
-    // Each step changes the node's status and its readiness.
+    // Each step changes the node's status and its readiness, so three kinds share the timeline.
     for round in 301..=400 {
         let reason = (round % 2 == 1).then(|| "upgrade".into());
         engine.set_maintenance(MaintenanceSource::Call, reason, at(round * 60));
     }
-    assert_eq!(kinds(&engine), (100, 100, 302));
+    assert_eq!(kinds(&engine), (66, 134, 302));
 }
 
 #[test]
