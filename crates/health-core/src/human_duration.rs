@@ -22,7 +22,7 @@ const LARGE_UNITS: [(&str, u128, u128); 3] = [
 /// Displays a duration exactly: `350 ms`, `1.25 s`, `60 s`, `2.5 min`, `24 h`.
 ///
 /// Wrap a setting directly, and a measurement with [`rounded`](Self::rounded) or
-/// [`compared`](Self::compared). [`parse`](super::duration::parse) accepts the text.
+/// [`compared`](Self::compared). [`parse`](crate::integration::duration::parse) accepts the text.
 #[derive(Clone, Copy, Debug)]
 pub struct HumanDuration(pub Duration);
 
