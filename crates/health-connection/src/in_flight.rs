@@ -8,7 +8,7 @@ use std::io;
 
 use health_core::integration::util::{catch, catch_panic, spawn_thread};
 use tokio::sync::oneshot;
-use tokio::task::JoinSet;
+use tokio_util::task::AbortOnDropHandle;
 
 /// At most one piece of work, in a task or on a thread. Dropping it aborts the task.
 ///
@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 #[derive(Debug)]
 pub struct InFlight<T> {
     result: Option<oneshot::Receiver<Result<T, String>>>,
-    task: JoinSet<()>,
+    task: Option<AbortOnDropHandle<()>>,
 }
 
 /// Why work has no result.
@@ -55,15 +55,17 @@ impl<T: Send + 'static> InFlight<T> {
     ) -> Result<T, Interrupted> {
         let mut in_flight = Self::default();
         in_flight.start(work);
-        in_flight.task.detach_all();
+        drop(in_flight.task.take().map(AbortOnDropHandle::detach));
         in_flight.finish().await
     }
 
     /// Starts `work` in a task, and aborts the earlier work.
+    #[allow(clippy::disallowed_methods, reason = "the handle aborts the task")]
     pub fn start(&mut self, work: impl Future<Output = T> + Send + 'static) {
         let (sender, result) = oneshot::channel();
         self.result = Some(result);
-        self.task = JoinSet::from_iter([async { drop(sender.send(catch_panic(|| work).await)) }]);
+        let task = tokio::spawn(async { drop(sender.send(catch_panic(|| work).await)) });
+        self.task = Some(AbortOnDropHandle::new(task));
     }
 
     /// Starts blocking `work` on a new thread. A runtime could not shut down while a call hangs in
@@ -110,7 +112,7 @@ impl<T> Default for InFlight<T> {
     fn default() -> Self {
         Self {
             result: None,
-            task: JoinSet::new(),
+            task: None,
         }
     }
 }
