@@ -2,6 +2,7 @@
 
 use thiserror::Error;
 
+use crate::integration::util::debug_as_sentence;
 use crate::model::spec::MAX_NAME;
 
 /// The reason why a [`Health`](crate::Health) refused a call. A refused call changes nothing.
@@ -52,21 +53,5 @@ pub enum Error {
     #[error("this call needs a tokio runtime")]
     NoRuntime,
 }
-
-/// Implements `Debug` for an error as its message with its sources. That is what people read when
-/// `main` returns it.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! __debug_as_sentence {
-    ($error:ty) => {
-        impl ::std::fmt::Debug for $error {
-            fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
-                f.write_str(&$crate::integration::util::error_chain(self))
-            }
-        }
-    };
-}
-
-pub use __debug_as_sentence as debug_as_sentence;
 
 debug_as_sentence!(Error);

@@ -38,7 +38,7 @@ pub struct CommandError {
     is_bad_request: bool,
 }
 
-crate::error::debug_as_sentence!(CommandError);
+crate::integration::util::debug_as_sentence!(CommandError);
 
 impl CommandError {
     /// Creates an error with this reason.

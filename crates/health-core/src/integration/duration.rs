@@ -20,7 +20,7 @@ pub enum DurationError {
     CapitalM,
 }
 
-crate::error::debug_as_sentence!(DurationError);
+crate::integration::util::debug_as_sentence!(DurationError);
 
 /// Parses a duration with a unit.
 ///

@@ -3,7 +3,6 @@
 use crate::health::Health;
 
 pub use crate::convert::{millis, to_f64};
-pub use crate::error::debug_as_sentence;
 pub use crate::health::WeakHealth;
 pub use crate::human_duration::HumanDuration;
 pub use crate::isolation::{catch, catch_panic, ignore_panic, is_isolated, panic_text};
@@ -19,3 +18,19 @@ pub use crate::validate::validate_name;
 pub fn redaction(health: &Health) -> Redaction {
     health.shared().redaction.clone()
 }
+
+/// Implements `Debug` for an error as its message with its sources. That is what people read when
+/// `main` returns it.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __debug_as_sentence {
+    ($error:ty) => {
+        impl ::std::fmt::Debug for $error {
+            fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
+                f.write_str(&$crate::integration::util::error_chain(self))
+            }
+        }
+    };
+}
+
+pub use __debug_as_sentence as debug_as_sentence;
