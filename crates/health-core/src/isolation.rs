@@ -75,18 +75,26 @@ pub fn ignore_panic(call: impl FnOnce()) {
 ///
 /// The message of the panic.
 pub fn catch<R>(call: impl FnOnce() -> R) -> Result<R, String> {
-    let was_isolated = is_isolated();
-    let _ = IS_ISOLATED.try_with(|flag| flag.set(true));
-    let result = catch_unwind(AssertUnwindSafe(call)).map_err(|payload| {
-        let text = panic_text(payload.as_ref());
-        // Dropping the payload may panic, and so may dropping the payload of that panic.
-        if let Err(again) = catch_unwind(AssertUnwindSafe(move || drop(payload))) {
-            std::mem::forget(again);
-        }
-        text
-    });
-    let _ = IS_ISOLATED.try_with(|flag| flag.set(was_isolated));
+    let was_isolated = set_isolated(true);
+    let result = catch_unwind(AssertUnwindSafe(call)).map_err(into_text);
+    set_isolated(was_isolated);
     result
+}
+
+/// Returns the previous value.
+fn set_isolated(value: bool) -> bool {
+    let previous = IS_ISOLATED.try_with(|flag| flag.replace(value));
+    previous.unwrap_or(false)
+}
+
+/// Drops the payload of a panic, and returns its message.
+fn into_text(payload: Box<dyn Any + Send>) -> String {
+    let text = panic_text(payload.as_ref());
+    // Dropping the payload may panic, and so may dropping the payload of that panic.
+    if let Err(again) = catch_unwind(AssertUnwindSafe(move || drop(payload))) {
+        std::mem::forget(again);
+    }
+    text
 }
 
 /// The message of a panic, if it is text.

@@ -139,22 +139,22 @@ pub(super) fn causes<'a>(checks: &'a [Entry], node: &Node, probe: Probe) -> Vec<
 
 /// The checks that a starting node waits for, the startup checks first.
 fn awaited(checks: &[Entry]) -> Vec<&Entry> {
-    let mut awaited: Vec<_> = checks.iter().filter(|check| check.is_awaited()).collect();
-    awaited.sort_by_key(|check| !check.is_for_startup());
-    awaited
+    let awaited = checks.iter().filter(|check| check.is_awaited());
+    let (startup, others): (Vec<_>, Vec<_>) = awaited.partition(|check| check.is_for_startup());
+    [startup, others].concat()
 }
 
 /// The checks that fail `probe`, the unhealthy ones before the unknown ones.
 fn failing<'a>(checks: &'a [Entry], probe: Probe, excluded: &Excluded) -> Vec<&'a Entry> {
-    let is_unknown = |check: &Entry| check.counts() == Counts::AsUnknown;
-    let mut failing: Vec<_> = members(checks, probe)
+    let (unknown, unhealthy): (Vec<_>, Vec<_>) = members(checks, probe)
         .filter(|(check, impact)| *impact == Impact::Critical && check.is_failing())
         .map(|(check, _)| check)
         .filter(|check| !excluded.contains(check.name()))
-        .filter(|check| probe != Probe::Live || !is_unknown(check))
-        .collect();
-    failing.sort_by_key(|check| is_unknown(check));
-    failing
+        .partition(|check| check.counts() == Counts::AsUnknown);
+    match probe {
+        Probe::Live => unhealthy,
+        _ => [unhealthy, unknown].concat(),
+    }
 }
 
 /// Whether the startup probe passes: the node has been running, and no startup check is awaited.
