@@ -89,12 +89,16 @@ async fn connection(server: &Server) -> MultiplexedConnection {
 }
 
 async fn connection_to(port: u16) -> MultiplexedConnection {
+    try_connect(port).await.unwrap()
+}
+
+async fn try_connect(port: u16) -> redis::RedisResult<MultiplexedConnection> {
     let client = Client::open(("127.0.0.1", port)).unwrap();
     let config = AsyncConnectionConfig::new()
         .set_connection_timeout(Some(WAIT_LIMIT))
         .set_response_timeout(Some(WAIT_LIMIT));
     let connection = client.get_multiplexed_async_connection_with_config(&config);
-    connection.await.unwrap()
+    connection.await
 }
 
 /// Sends a command to the server, separately from what is tested.

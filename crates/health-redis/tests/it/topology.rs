@@ -9,7 +9,7 @@ use redis::cluster::ClusterClientBuilder;
 use redis::sentinel::{SentinelClient, SentinelServerType};
 
 use crate::availability::run;
-use crate::{command, connection, execute, program, url};
+use crate::{command, connection, execute, program, try_connect, url};
 
 /// The name under which the sentinel knows its primary.
 pub(crate) const SERVICE: &str = "cache";
@@ -20,8 +20,11 @@ pub(crate) async fn wait_for(server: &Server, command: &str, words: &str) {
     loop {
         let mut request = redis::Cmd::new();
         request.arg(command.split(' ').collect::<Vec<_>>());
-        let mut connection = connection(server).await;
-        let response = request.query_async::<redis::Value>(&mut connection).await;
+        // A sentinel disconnects the clients of the server that it promotes.
+        let response = match try_connect(server.port).await {
+            Ok(mut connection) => request.query_async::<redis::Value>(&mut connection).await,
+            Err(error) => Err(error),
+        };
         let response = format!("{response:?}");
         if response.contains(words) {
             return;
