@@ -43,8 +43,9 @@ pub enum RecoveryError {
     /// The named check already has an action.
     #[error("the check `{0}` already has a recovery action")]
     Duplicate(String),
-    /// The listener for HAProxy's agent checks cannot start on this address.
-    #[error("cannot listen for agent checks on {0}: {1}")]
+    /// The listener for HAProxy's agent checks cannot start on this address. The message omits the
+    /// address, because it may be a misplaced secret.
+    #[error("cannot listen for agent checks: {1}")]
     Listen(String, io::Error),
     /// The check is not registered, or another extension is named `recovery`.
     #[error("cannot register the recovery action: {0}")]

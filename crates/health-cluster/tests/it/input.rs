@@ -38,6 +38,8 @@ async fn an_address_may_have_white_space_but_no_login() {
         ("127.0.0.1:0", "ann:fish@localhost:1"),
         ("127.0.0.1:0", "https://ann:tuna@fish/tuna@localhost:1"),
         ("https://ann:fish@localhost", "localhost:1"),
+        ("127.0.0.1:0", "redis://localhost?password=fish"),
+        ("fish", "localhost:1"),
     ] {
         let error = join(listen, advertise).await.unwrap_err().to_string();
         assert!(!error.contains("fish"), "{error}");

@@ -130,6 +130,17 @@ impl Extension for Requests {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_error_of_serve_agent_omits_the_address() {
+    let (health, cluster) = join("a", &MemoryStore::new()).await;
+    health.attach("requests", Requests(Duration::ZERO)).unwrap();
+
+    let error = cluster.serve_agent("hunter2").await.unwrap_err();
+    let text = format!("{error} {error:?}");
+    assert!(text.contains("cannot listen"), "{text}");
+    assert!(!text.contains("hunter2"), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_change_of_weight_is_one_log_line_and_no_audit_entry() {
     let (store, mut members) = (MemoryStore::new(), Vec::new());
     for (name, latency_ms) in [("slow", 100), ("b", 20), ("c", 20)] {
