@@ -39,7 +39,7 @@ async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
         .with_state(health.clone());
     let listener = TcpListener::bind(address)
         .await
-        .map_err(|error| format!("cannot listen on {address}: {error}"))?;
+        .map_err(|error| format!("cannot listen: {error}"))?;
     let address = listener.local_addr()?;
     println!("listening on http://{address}");
     println!("try: curl -N http://{address}/ticks");

@@ -56,10 +56,34 @@ fn an_error_names_the_flag_but_not_the_value() {
         ("cluster_node|--peer-listen=hunter2", "--peer-listen"),
         ("cluster_node|--peer-advertise=hunter2", "--peer-advertise"),
         (&operators, "--operators"),
+        ("axum_service|--journal=j|--listen=hunter2", "cannot listen"),
+        ("streams|hunter2", "cannot listen"),
     ] {
         let error = refusal(line);
         assert!(error.contains(words), "{line}: {error}");
         assert!(!error.contains("hunter2"), "{line}: {error}");
+    }
+}
+
+#[test]
+fn an_error_omits_the_value_of_a_variable() {
+    for (variable, words) in [
+        ("LISTEN", "cannot listen: "),
+        ("PEER_LISTEN", "cannot listen for peers: "),
+    ] {
+        let output = Command::new(binary("everything"))
+            .env("DATABASE_URL", "host=/nonexistent user=app")
+            .env("HEALTH_TOKEN", "Zm9vYmFy0123456789")
+            .env("LISTEN", "127.0.0.1:0")
+            .env("PEER_LISTEN", "127.0.0.1:0")
+            .env(variable, "hunter2")
+            .output()
+            .unwrap();
+        assert!(!output.status.success(), "{variable}");
+
+        let error = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(error.contains(words), "{variable}: {error}");
+        assert!(!error.contains("hunter2"), "{variable}: {error}");
     }
 }
 
