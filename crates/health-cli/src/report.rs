@@ -254,7 +254,14 @@ pub(crate) fn is_healthy(status: &str) -> bool {
 
 /// Whether `status` names a failure.
 pub(crate) fn is_failing(status: &str) -> bool {
-    let failing = ["unhealthy", "not_ready", "fail", "down", "panicked"];
+    let failing = [
+        "unhealthy",
+        "not_ready",
+        "fail",
+        "error",
+        "down",
+        "panicked",
+    ];
     failing.iter().any(|word| status.eq_ignore_ascii_case(word))
 }
 

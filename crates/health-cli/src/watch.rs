@@ -212,6 +212,7 @@ mod tests {
         for (first, second, worst) in [
             ("pass", "fail", Some("fail")),
             ("warn", "fail", Some("fail")),
+            ("warn", "error", Some("error")),
             ("pass", "warn", Some("warn")),
             ("UP", "DOWN", Some("DOWN")),
             ("UNKNOWN", "OUT_OF_SERVICE", Some("OUT_OF_SERVICE")),
