@@ -14,6 +14,8 @@ use crate::file::read_at_most;
 use crate::net::connect::timed_out;
 
 const MAX_BYTES: usize = 4 << 20;
+/// `-----BEGIN` in Base64, as a Kubernetes Secret has it.
+const ENCODED_BEGIN: &str = "LS0tLS1CRUdJT";
 
 /// A PEM file that is read on a dedicated thread, because a file system can hang.
 #[derive(Debug)]
@@ -28,7 +30,7 @@ impl CertificateFile {
         let text = path.to_string_lossy();
         require(!text.is_empty(), "the path is empty")?;
         require(
-            !text.contains("-----BEGIN"),
+            !text.contains("-----BEGIN") && !text.contains(ENCODED_BEGIN),
             "expected the path of a PEM file, not its content",
         )?;
         require(

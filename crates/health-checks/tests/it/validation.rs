@@ -58,6 +58,7 @@ fn debug_output_omits_a_rejected_input() {
     assert_omitted(CertificateCheck::from_file(
         "-----BEGIN PRIVATE KEY----- hunter2",
     ));
+    assert_omitted(CertificateCheck::from_file("LS0tLS1CRUdJTiBQhunter2"));
     assert_omitted(CertificateCheck::new("db:5432").server_name(url));
     assert_omitted(DnsCheck::new(url));
     assert_omitted(HttpCheck::new(url));
