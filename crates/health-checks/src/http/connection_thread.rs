@@ -96,7 +96,7 @@ impl ConnectionThread {
 
     fn start() -> Self {
         let (started, runtime) = watch::channel(None);
-        let _ = spawn_thread("health-http", move || {
+        let _ = spawn_thread("health-client", move || {
             let mut builder = runtime::Builder::new_current_thread();
             if let Ok(runtime) = builder.enable_all().build() {
                 started.send_replace(Some(runtime.handle().clone()));
