@@ -2,8 +2,6 @@
 //! faults, many runs of the leak tests, a service under CPU load, the simulators, and the fuzz
 //! targets.
 
-use std::process::Command;
-
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
 use xshell::{Shell, cmd};
@@ -35,7 +33,7 @@ pub(crate) fn run(sh: &Shell, options: &Options) -> Result<()> {
     }
 }
 
-/// Runs the servers' tests at the same time, because they mostly wait.
+/// Runs one server at a time. Together, their cells overload two cores, and the checks time out.
 fn run_matrix(sh: &Shell) -> Result<()> {
     let test = || {
         cmd!(
@@ -45,13 +43,11 @@ fn run_matrix(sh: &Shell) -> Result<()> {
     };
     test().arg("--no-run").run()?;
 
-    let start = |server| {
-        let name = format!("traffic::matrix_of_{server}");
-        Command::from(test().args(["--", "--ignored", "--exact", &name])).spawn()
-    };
     let mut failed = Vec::new();
-    for (server, child) in MATRIX_SERVERS.into_iter().zip(MATRIX_SERVERS.map(start)) {
-        if !child?.wait()?.success() {
+    for server in MATRIX_SERVERS {
+        let name = format!("traffic::matrix_of_{server}");
+        let cells = test().args(["--", "--ignored", "--exact", &name]);
+        if cells.run().is_err() {
             failed.push(server);
         }
     }
