@@ -20,7 +20,7 @@ use tokio::time::sleep;
 use self::backlog::InitialBacklog;
 use self::history::{History, Servers};
 use self::state::StandbyState;
-use super::{boolean, duration, leader, query, text, unexpected_answer};
+use super::{boolean, duration, leader, position, query, text, unexpected_answer};
 use crate::connection::{ConnectionSource, Target, TextRow};
 
 /// Adds the identity of the database system to the position of a primary. The start time, in
@@ -35,6 +35,10 @@ const FROM_CONTROL_FILE: &str = "FROM pg_catalog.pg_control_system()";
 /// a slot. This needs no privileges.
 const SENDS_LOG_SQL: &str = "EXISTS (SELECT FROM pg_catalog.pg_stat_replication \
     JOIN pg_catalog.pg_stat_activity a USING (pid) WHERE a.datid IS NULL)";
+
+/// How far a primary has reserved its log, including the part that it has not flushed yet.
+const RESERVED_SQL: &str =
+    "CASE WHEN NOT pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_current_wal_insert_lsn() END";
 
 const NOT_A_STANDBY: &str = "postgres is a primary where a standby is expected";
 
@@ -160,6 +164,9 @@ impl PostgresStandby {
         let primary = self.query_primary(identity).await?;
         if let Some(primary) = &primary {
             state.is_cut_off = !boolean(primary, 4)?;
+            let (end, _) = leader(primary)?;
+            let reserved = position(primary, 5)?.ok_or_else(unexpected_answer)?;
+            state.ignore_padding(end, reserved);
         }
         let servers = Servers {
             standby: start_time(identity)?,
@@ -211,12 +218,13 @@ impl PostgresStandby {
         duration(rows.first()?, 0).ok()?
     }
 
-    /// The primary's row of [`IDENTITY_SQL`] and [`SENDS_LOG_SQL`], if there is a primary.
+    /// The primary's row of [`IDENTITY_SQL`], [`SENDS_LOG_SQL`] and [`RESERVED_SQL`], if there is a
+    /// primary.
     async fn query_primary(&self, identity: &TextRow) -> Result<Option<TextRow>, SourceError> {
         let Some(primary) = &self.primary else {
             return Ok(None);
         };
-        let sql = format!("{IDENTITY_SQL}, {SENDS_LOG_SQL} {FROM_CONTROL_FILE}");
+        let sql = format!("{IDENTITY_SQL}, {SENDS_LOG_SQL}, {RESERVED_SQL} {FROM_CONTROL_FILE}");
         let row = query_leader(&self.name, async {
             let rows = query(primary, &sql, Target::Primary).await?;
             let row = rows.into_iter().next().ok_or_else(unexpected_answer)?;
