@@ -149,7 +149,7 @@ impl Engine {
         let Some(entry) = self.checks.get_mut(index) else {
             return;
         };
-        let standing = entry.standing();
+        let inputs = entry.verdict_inputs();
         let score = entry.score();
         change(entry);
         self.update_entry(index, now);
@@ -158,7 +158,7 @@ impl Engine {
         let is_scored = |group: &GroupEntry| group.uses_score_of(index);
         let is_steady = self.checks.get(index).is_some_and(|entry| {
             let keeps_score = entry.score().total_cmp(&score).is_eq();
-            entry.standing() == standing
+            entry.verdict_inputs() == inputs
                 && entry.expires() >= self.verdicts.valid_until
                 && (keeps_score || !self.groups.iter().any(is_scored))
         });

@@ -127,7 +127,7 @@ pub(super) enum Counts {
 /// Everything about a check that a result can change and that verdicts or the log read, apart from
 /// its score and its deadline.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(super) struct VerdictInputs {
     validity: Validity,
     counts: Counts,
     status: CheckStatus,
@@ -201,12 +201,12 @@ impl Entry {
         }
     }
 
-    pub(super) fn standing(&self) -> Standing {
+    pub(super) fn verdict_inputs(&self) -> VerdictInputs {
         let is_awaited = self.is_awaited();
         let is_critical = |probe| self.state.impact_for(probe) == Some(Impact::Critical);
         let fails_probe =
             self.is_failing() && (is_critical(Probe::Ready) || is_critical(Probe::Live));
-        Standing {
+        VerdictInputs {
             validity: self.validity,
             counts: self.counts(),
             status: self.state.status,
