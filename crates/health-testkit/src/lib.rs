@@ -30,12 +30,12 @@ pub mod input;
 #[cfg(feature = "lag")]
 pub mod lag;
 pub mod log;
-#[cfg(feature = "mysql")]
+#[cfg(all(unix, feature = "mysql"))]
 pub mod mysql;
 pub mod open_files;
 #[cfg(unix)]
 pub mod outage;
-#[cfg(feature = "postgres")]
+#[cfg(all(unix, feature = "postgres"))]
 pub mod postgres;
 pub mod proxy;
 pub mod raw;
@@ -46,7 +46,7 @@ pub mod server;
 pub mod shortage;
 pub mod skip;
 pub mod target;
-#[cfg(any(feature = "mysql", feature = "postgres"))]
+#[cfg(all(unix, any(feature = "mysql", feature = "postgres")))]
 mod template;
 #[cfg(unix)]
 pub mod tls;
