@@ -7,7 +7,7 @@ use axum::Router;
 use futures_util::future::join_all;
 use health_checks::passive::RateCheck;
 use health_core::{BoxError, Health, NodeStatus, Probe};
-use health_shutdown::{Phase, Shutdown, ShutdownBuilder};
+use health_shutdown::{Phase, Shutdown, ShutdownBuilder, StepResult};
 use health_testkit::harness::{WAIT_LIMIT, pass};
 use health_testkit::log::Log;
 use health_testkit::postgres;
@@ -260,7 +260,9 @@ async fn a_stuck_client_costs_no_event_and_does_not_hold_up_the_writer() {
 
     service.shutdown.request("test");
     let report = service.shutdown.run().await;
-    assert_eq!(report.exit_code(), 0, "{report}");
+    let results: Vec<_> = report.steps.iter().map(|step| step.result).collect();
+    let expected = [StepResult::Aborted, StepResult::Done].map(Some);
+    assert_eq!(results, expected, "the server, and the writer: {report}");
     postgres::end(service.database);
 }
 

@@ -98,6 +98,16 @@ impl Node {
         last.1
     }
 
+    /// Reads its output up to the first line that contains `words`, and returns that part.
+    pub(crate) fn read_until(&mut self, words: &str) -> String {
+        let mut output = String::new();
+        while !output.contains(words) {
+            let length = self.stdout.read_line(&mut output).unwrap();
+            assert!(length > 0, "no `{words}` in this output:\n{output}");
+        }
+        output
+    }
+
     pub(crate) fn signal(&self, name: &str) {
         signal(&self.child, name);
     }

@@ -2,4 +2,3 @@
 
 mod listeners;
 mod paused;
-mod stuck_clients;

@@ -12,9 +12,12 @@ use axum::{Router, http, serve::Listener};
 use health_core::Health;
 use health_shutdown::Shutdown;
 use health_testkit::authority::Authority;
+use health_testkit::harness::until_closed;
+use health_testkit::log::Log;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream, unix};
 use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
 use tokio::time::{Duration, sleep};
 use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
@@ -233,4 +236,36 @@ async fn tonic_keeps_a_call_that_waits_for_a_concurrency_limit() {
     for response in responses {
         assert_eq!(response.await.unwrap().status(), 200);
     }
+}
+
+#[tokio::test]
+async fn tonic_closes_its_port_before_the_drain_and_does_not_wait_for_a_client_without_a_byte() {
+    let log = Log::up_to(tracing::Level::INFO);
+    let _capture = log.capture();
+    let (health, shutdown) = node();
+    let (listener, address) = bind().await;
+
+    let handle = shutdown.clone();
+    let app = Router::new().fallback(async move || {
+        handle.request("test");
+        spawn_blocking(move || until_closed(address)).await.unwrap();
+        "closed"
+    });
+    let server = health_http::tonic::serve(listener, &health, |mut server| {
+        Ok(server.add_routes(app.into()))
+    });
+    shutdown.spawn_server("server", server).unwrap();
+
+    let _silent = TcpStream::connect(address).await.unwrap();
+    let stream = TcpStream::connect(address).await.unwrap();
+    let (mut client, connection) = h2::client::handshake(stream).await.unwrap();
+    tokio::spawn(connection);
+    let request = http::Request::get("http://a/").body(()).unwrap();
+    let (response, _) = client.send_request(request, true).unwrap();
+
+    assert_eq!(shutdown.run().await.exit_code(), 0);
+    assert_eq!(response.await.unwrap().status(), 200);
+    let text = log.text();
+    assert!(text.contains("closing idle connections"), "{text}");
+    assert!(!text.contains("waiting for HTTP/2 clients"), "{text}");
 }
