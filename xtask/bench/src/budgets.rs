@@ -58,10 +58,15 @@ pub(crate) const STEADY: Figure = figure("ten times as many steady checks: CPU",
 pub(crate) const READY: Figure = figure("/ready ÷ guarded hyper, instructions", 1.5, "×");
 pub(crate) const REQUEST: Figure = figure(
     "a request through `serve` ÷ plain axum, instructions",
-    1.25,
+    1.2,
     "×",
 );
 pub(crate) const FRESH_REQUEST: Figure = figure(REQUEST.title, 1.1, "×");
+pub(crate) const HTTP2_REQUEST: Figure = figure("the same in HTTP/2", 1.1, "×");
+pub(crate) const GRPC_CALL: Figure = figure("a gRPC call ÷ plain tonic, instructions", 1.1, "×");
+pub(crate) const EVENT: Figure =
+    figure("a server-sent event ÷ plain axum, instructions", 1.15, "×");
+pub(crate) const TRANSFER: Figure = figure("100 MB ÷ plain axum, instructions", 1.05, "×");
 pub(crate) const FAILURE: Figure = figure("1,000 checks fail at once: CPU", 100.0, "ms");
 pub(crate) const METRICS: Figure = figure("/metrics of 1,000 checks", 25.0, "ms");
 pub(crate) const LAG_SAMPLE: Figure = figure("a sample of replication lag", 1.0, "µs");

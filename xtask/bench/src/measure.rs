@@ -9,6 +9,7 @@ mod defaults;
 mod failure;
 mod faults;
 mod flood;
+mod http2;
 mod idle;
 mod lag;
 mod members;
@@ -20,6 +21,7 @@ mod ready;
 mod request;
 mod sigterm;
 mod steady;
+mod streams;
 mod throttle;
 mod traffic;
 
@@ -39,6 +41,8 @@ pub(crate) const ALL: &[Measurement] = &[
     ("costs", "steady", steady::run),
     ("costs", "ready", ready::run),
     ("costs", "request", request::run),
+    ("costs", "http2", http2::run),
+    ("costs", "streams", streams::run),
     ("costs", "failure", failure::run),
     ("costs", "metrics", metrics::run),
     ("costs", "lag", lag::run),
