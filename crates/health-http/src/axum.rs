@@ -12,6 +12,7 @@ use tower_layer::Layer;
 
 use self::paths::paths;
 pub use self::serve::serve;
+use self::stop::Node;
 pub use self::stop::Stop;
 use crate::drain::DrainLayer;
 use crate::service::HealthService;
@@ -79,9 +80,11 @@ impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {
     #[track_caller]
     fn with_health(self, endpoints: impl Into<HealthService>) -> Self {
         let service = endpoints.into();
-        let hidden = service.clone();
-        let warn = MapRequestLayer::new(move |request: Request| {
-            warn_if_hiding(&hidden, &request);
+        let endpoints = service.clone();
+        let prepare = MapRequestLayer::new(move |mut request: Request| {
+            warn_if_hiding(&endpoints, &request);
+            let node = Node(endpoints.health().clone());
+            request.extensions_mut().insert(node);
             request
         });
         let mut drain = DrainLayer::new(service.health());
@@ -89,7 +92,7 @@ impl<S: Clone + Send + Sync + 'static> RouterExt for Router<S> {
         // Each call of `Router::layer` makes every request clone the application's layers once
         // more. So there is only one, and the routes below, which it does not reach, are drained
         // separately.
-        let mut router = self.layer((drain.clone(), warn));
+        let mut router = self.layer((drain.clone(), prepare));
         for path in paths(&service) {
             // Unlike `get_service`, this yields to a `GET` route of the application instead of
             // panicking.

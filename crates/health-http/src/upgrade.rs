@@ -1,0 +1,13 @@
+//! Recognizes the requests and responses that hand a connection to another protocol.
+
+/// Whether a request asks for an upgrade. HTTP/2 opens a WebSocket with `CONNECT`.
+#[cfg(feature = "axum")]
+pub(crate) fn asks_for_upgrade(method: &http::Method, headers: &http::HeaderMap) -> bool {
+    method == http::Method::CONNECT || headers.contains_key(http::header::UPGRADE)
+}
+
+/// Whether a response grants an upgrade. The arguments are plain, because actix-web has other types
+/// for them.
+pub(crate) fn grants_upgrade(method: &str, status: u16) -> bool {
+    matches!((method, status), (_, 101) | ("CONNECT", 200..=299))
+}
