@@ -2,15 +2,14 @@
 //!
 //! - `/news` rarely sends an event, and needs no shutdown code. In a shutdown, `serve` cuts
 //!   off an idle event stream that was requested with `GET`, and a browser then reconnects.
-//! - `/ticks` is never idle, so it ends its own stream when `streams_closed` completes.
-//! - `/echo` is a WebSocket. It sends a close frame, and the shutdown waits for that.
+//! - `/ticks` is never idle, so it ends its own stream with the `Stop` extractor.
+//! - `/echo` is a WebSocket. It sends a close frame, and handles messages until the client's.
 #![expect(clippy::print_stdout, reason = "prints its address")]
 
 use std::convert::Infallible;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use axum::extract::State;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
@@ -20,7 +19,7 @@ use health_core::Health;
 use health_http::axum::Stop;
 use health_shutdown::Shutdown;
 use tokio::net::TcpListener;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 #[tokio::main]
 async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
@@ -35,8 +34,7 @@ async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     let app = Router::new()
         .route("/news", get(news))
         .route("/ticks", get(ticks))
-        .route("/echo", get(echo))
-        .with_state(health.clone());
+        .route("/echo", get(echo));
     let listener = TcpListener::bind(address)
         .await
         .map_err(|error| format!("cannot listen: {error}"))?;
@@ -52,8 +50,8 @@ async fn news() -> impl IntoResponse {
     Sse::new(every(Duration::from_mins(1))).keep_alive(KeepAlive::default())
 }
 
-async fn ticks(State(health): State<Health>) -> impl IntoResponse {
-    Sse::new(every(Duration::from_millis(500)).take_until(health.streams_closed()))
+async fn ticks(stop: Stop) -> impl IntoResponse {
+    Sse::new(every(Duration::from_millis(500)).take_until(stop.requested()))
 }
 
 /// Numbered events with a pause between them.
@@ -69,33 +67,40 @@ fn every(pause: Duration) -> impl Stream<Item = Result<Event, Infallible>> {
 /// The shutdown waits for the socket until `stop` is dropped.
 async fn echo(upgrade: WebSocketUpgrade, stop: Stop) -> Response {
     upgrade.on_upgrade(|mut socket| async move {
-        // This also cancels a reply. If a message must not be lost, cancel only `recv`, as
-        // `docs/axum.md` does.
-        tokio::select! {
-            () = echo_messages(&mut socket) => {}
-            () = stop.requested() => close(&mut socket).await,
+        // Only the wait for a message is cancelled, and never its handling.
+        loop {
+            tokio::select! {
+                biased;
+                () = stop.requested() => break,
+                received = socket.recv() => match received {
+                    Some(Ok(message)) => handle(message, &mut socket).await,
+                    _ => return,
+                },
+            }
         }
+        close(&mut socket).await;
     })
 }
 
-async fn echo_messages(socket: &mut WebSocket) {
-    while let Some(Ok(message)) = socket.recv().await {
-        if matches!(message, Message::Text(_)) && socket.send(message).await.is_err() {
-            return;
-        }
-    }
-}
-
-/// Tells the client to reconnect, and waits up to a second for the client's close frame.
+/// Tells the client to reconnect. The client keeps sending until it sees that, so its messages are
+/// handled until its own close frame, for which the wait is 2 s.
+#[expect(clippy::disallowed_methods, reason = "a service may read the clock")]
 async fn close(socket: &mut WebSocket) {
+    let limit = Instant::now() + Duration::from_secs(2);
     let frame = CloseFrame {
         code: close_code::RESTART,
         reason: "shutting down".into(),
     };
-    let handshake = async {
-        if socket.send(Message::Close(Some(frame))).await.is_ok() {
-            while let Some(Ok(_)) = socket.recv().await {}
-        }
-    };
-    let _ = timeout(Duration::from_secs(1), handshake).await;
+    let _ = timeout_at(limit, socket.send(Message::Close(Some(frame)))).await;
+    while let Ok(Some(Ok(message))) = timeout_at(limit, socket.recv()).await {
+        handle(message, socket).await;
+    }
+}
+
+async fn handle(message: Message, socket: &mut WebSocket) {
+    if let Message::Text(text) = &message {
+        tracing::info!(text = ?text.as_str(), "received a message");
+        // After the close frame, every reply fails.
+        let _ = socket.send(message).await;
+    }
 }

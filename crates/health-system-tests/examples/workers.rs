@@ -21,6 +21,7 @@ mod first_worker {
     include!(concat!(env!("OUT_DIR"), "/first_worker.rs"));
 }
 
+#[expect(unused_imports, reason = "the test creates its channel")]
 mod batches {
     include!(concat!(env!("OUT_DIR"), "/batches.rs"));
 }
@@ -38,7 +39,7 @@ mod retrying {
     use tokio::sync::mpsc;
     use tokio::time::{Duration, sleep};
 
-    include!(concat!(env!("OUT_DIR"), "/ingest.rs"));
+    include!(concat!(env!("OUT_DIR"), "/chained.rs"));
 }
 
 const WORKER_TIMEOUT: Duration = Duration::from_mins(1);
@@ -60,6 +61,13 @@ fn configure(builder: ShutdownBuilder) -> ShutdownBuilder {
         Ok(Ok(seconds)) => builder.deadline(Duration::from_secs(seconds)),
         _ => builder,
     }
+}
+
+/// A channel with a sender that outlives the server, as in the state of a second port.
+fn channel_with_kept_sender<T>(capacity: usize) -> (mpsc::Sender<T>, mpsc::Receiver<T>) {
+    let (sender, queue) = mpsc::channel(capacity);
+    std::mem::forget(sender.clone());
+    (sender, queue)
 }
 
 /// Takes jobs from the Redis at `REDIS_URL`, as the replica `POD`.

@@ -73,9 +73,17 @@ pub mod alertmanager_recipe {}
 #[cfg(doctest)]
 pub mod batches_recipe {}
 
+#[doc = include_str!("../../../docs/recipes/chat.md")]
+#[cfg(doctest)]
+pub mod chat_recipe {}
+
 #[doc = include_str!("../../../docs/recipes/health-handler.md")]
 #[cfg(doctest)]
 pub mod health_handler_recipe {}
+
+#[doc = include_str!("../../../docs/recipes/https.md")]
+#[cfg(doctest)]
+pub mod https_recipe {}
 
 #[doc = include_str!("../../../docs/recipes/job-library.md")]
 #[cfg(doctest)]

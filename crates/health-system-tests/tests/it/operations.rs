@@ -6,6 +6,7 @@ mod agent_check;
 mod alerts;
 mod bare;
 mod blackbox;
+mod chat;
 mod cluster_guide;
 mod collectors;
 mod configuration;

@@ -99,7 +99,7 @@ impl Node {
     }
 
     /// Reads its output up to the first line that contains `words`, and returns that part.
-    pub(crate) fn read_until(&mut self, words: &str) -> String {
+    pub(crate) fn wait_for_output(&mut self, words: &str) -> String {
         let mut output = String::new();
         while !output.contains(words) {
             let length = self.stdout.read_line(&mut output).unwrap();
@@ -171,6 +171,18 @@ pub(crate) fn exchange_with(
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     let code = head.split(' ').nth(1).unwrap().parse().unwrap();
     (code, body.to_owned())
+}
+
+/// Reads from a connection until `words` have arrived.
+pub(crate) fn read_until(stream: &mut TcpStream, words: &[u8]) {
+    let mut received = Vec::<u8>::new();
+    while !received.windows(words.len()).any(|window| window == words) {
+        received.drain(..received.len().saturating_sub(words.len()));
+        let mut chunk = [0; 4_096];
+        let length = stream.read(&mut chunk).unwrap();
+        assert!(length > 0, "the connection has ended");
+        received.extend(&chunk[..length]);
+    }
 }
 
 /// A temporary directory.

@@ -1,4 +1,5 @@
 //! `health-http`'s `serve` for axum and tonic.
 
+mod https;
 mod listeners;
 mod paused;

@@ -2,14 +2,22 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use health_testkit::harness::WAIT_LIMIT;
 
-use crate::process::{Node, binary};
+use crate::process::{Node, binary, read_until};
 
 pub(crate) const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
                        sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
+
+fn start_with_log(log: &Path) -> Node {
+    let mut command = Command::new("sh");
+    command.args(["-c", r#"exec "$0" 127.0.0.1:0 2> "$1""#]);
+    command.arg(binary("streams")).arg(log);
+    Node::start_by(command.env_remove("RUST_LOG"))
+}
 
 /// Sends a request, and waits until the response begins.
 fn open(service: &Node, path: &str, headers: &str) -> TcpStream {
@@ -43,10 +51,7 @@ fn curl_fails_if_an_event_stream_is_cut_off_and_succeeds_if_it_ends_itself() {
 #[test]
 fn the_log_says_once_that_streams_were_ended() {
     let log = tempfile::NamedTempFile::new().unwrap();
-    let mut command = Command::new("sh");
-    command.args(["-c", r#"exec "$0" 127.0.0.1:0 2> "$1""#]);
-    command.arg(binary("streams")).arg(log.path());
-    let service = Node::start_by(command.env_remove("RUST_LOG"));
+    let service = start_with_log(log.path());
     let _streams = [open(&service, "/news", ""), open(&service, "/news", "")];
     service.signal("INT");
     assert_eq!(service.end().0.code(), Some(0));
@@ -55,16 +60,19 @@ fn the_log_says_once_that_streams_were_ended() {
 }
 
 #[test]
-fn a_websocket_ends_with_a_close_frame() {
-    let service = Node::start_example("streams", &["127.0.0.1:0"]);
+fn a_websocket_ends_with_a_close_frame_and_handles_a_message_that_crosses_it() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let service = start_with_log(log.path());
     service.wait_for("/readyz", 200);
     let mut socket = open(&service, "/echo", UPGRADE);
 
     service.signal("TERM");
-    let mut received = Vec::new();
-    socket.read_to_end(&mut received).unwrap();
     // A close frame of 15 bytes with the code 1012, "service restart".
-    let close = b"\x88\x0f\x03\xf4shutting down";
-    assert!(received.ends_with(close), "{}", received.escape_ascii());
+    read_until(&mut socket, b"\x88\x0f\x03\xf4shutting down");
+    // A text frame with a mask of zeros. The client never sends its close frame.
+    socket.write_all(b"\x81\x87\0\0\0\0crossed").unwrap();
+
     assert_eq!(service.end().0.code(), Some(0));
+    let log = std::fs::read_to_string(log).unwrap();
+    assert!(log.contains("crossed"), "{log}");
 }

@@ -11,20 +11,20 @@ use super::program::{Program, free_address, get, run};
 use crate::process::{Directory, Node};
 
 /// A running HAProxy.
-struct Proxy {
+pub(super) struct Proxy {
     program: Program,
-    front: String,
+    pub(super) front: String,
     socket: PathBuf,
 }
 
 impl Proxy {
     /// Starts HAProxy with the documented file and these servers.
-    fn start(directory: &Directory, servers: [&str; 2]) -> Self {
+    pub(super) fn start(directory: &Directory, servers: [&str; 2]) -> Self {
         Self::start_with(File::read("haproxy.cfg"), directory, servers)
     }
 
     /// The same with a changed file.
-    fn start_with(file: File, directory: &Directory, servers: [&str; 2]) -> Self {
+    pub(super) fn start_with(file: File, directory: &Directory, servers: [&str; 2]) -> Self {
         let (front, socket) = (free_address(), directory.path("admin.sock"));
         let file = file
             .with("127.0.0.1:8000", &front)

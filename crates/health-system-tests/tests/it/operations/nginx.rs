@@ -18,15 +18,20 @@ use crate::process::{Directory, until};
 
 /// A running nginx, and its address.
 fn start(directory: &Directory, nodes: [&str; 2], failures: &str) -> (Program, String) {
+    let file = File::read("nginx.conf").with("max_fails=2 fail_timeout=5s", failures);
+    start_with(file, directory, nodes)
+}
+
+/// The same with a changed file.
+pub(super) fn start_with(file: File, directory: &Directory, nodes: [&str; 2]) -> (Program, String) {
     let front = free_address();
     let within = |name: &str| directory.path(name).display().to_string();
-    let file = File::read("nginx.conf")
+    let file = file
         .with("127.0.0.1:8000", &front)
         .with("127.0.0.1:8080", nodes[0])
         .with("127.0.0.1:8081", nodes[1])
         .with("/run/nginx.pid", &within("nginx.pid"))
         .with("/var/log/nginx/error.log", &within("error.log"))
-        .with("max_fails=2 fail_timeout=5s", failures)
         .with("worker_processes auto", "worker_processes 4")
         .put(directory);
     let arguments = ["-c", &file, "-e", "stderr", "-g", "daemon off;"];

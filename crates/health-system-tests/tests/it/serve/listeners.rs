@@ -10,6 +10,7 @@ use axum::extract::{ConnectInfo, Request};
 use axum::routing::{any, get};
 use axum::{Router, http, serve::Listener};
 use health_core::Health;
+use health_http::axum::Stop;
 use health_shutdown::Shutdown;
 use health_testkit::authority::Authority;
 use health_testkit::harness::until_closed;
@@ -52,7 +53,7 @@ fn node() -> (Health, Shutdown) {
     (health, shutdown.install().unwrap())
 }
 
-async fn bind() -> (TcpListener, SocketAddr) {
+pub(super) async fn bind() -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     (listener, address)
@@ -86,7 +87,10 @@ fn key_pair(authority: &Authority) -> (Vec<CertificateDer<'static>>, PrivateKeyD
     (vec![certificate], key)
 }
 
-async fn connect_tls(address: SocketAddr, authority: &Authority) -> client::TlsStream<TcpStream> {
+pub(super) async fn connect_tls(
+    address: SocketAddr,
+    authority: &Authority,
+) -> client::TlsStream<TcpStream> {
     let mut roots = RootCertStore::empty();
     let root = CertificateDer::from_pem_slice(authority.root.as_bytes()).unwrap();
     roots.add(root).unwrap();
@@ -246,8 +250,9 @@ async fn tonic_closes_its_port_before_the_drain_and_does_not_wait_for_a_client_w
     let (listener, address) = bind().await;
 
     let handle = shutdown.clone();
-    let app = Router::new().fallback(async move || {
+    let app = Router::new().fallback(async move |stop: Stop| {
         handle.request("test");
+        stop.requested().await;
         spawn_blocking(move || until_closed(address)).await.unwrap();
         "closed"
     });

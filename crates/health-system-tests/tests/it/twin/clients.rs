@@ -17,7 +17,7 @@ use axum::http::Request;
 use health_testkit::harness::{WAIT_LIMIT, block_on, until_closed};
 
 use self::Outcome::{Closed, Cut, Finished};
-use crate::process::{Node, exchange_with};
+use crate::process::{Node, exchange_with, read_until};
 use crate::streams::UPGRADE;
 
 const JOBS: usize = 20;
@@ -131,7 +131,7 @@ fn only_the_exit_waits_for_an_http2_client_that_has_fallen_asleep() {
         read_until(&mut client, b"done");
 
         service.stop();
-        let output = service.0.read_until("flushed");
+        let output = service.0.wait_for_output("flushed");
         assert!(output.contains(&format!("stored {JOBS} jobs")), "{output}");
 
         // The connection is still open, so the client wakes up before its time has ended.
@@ -165,17 +165,6 @@ fn details_that_are_nested_behind_a_login_are_served_only_there() {
     let (code, details) = exchange_with(service.send(""), "/admin/health", "cookie: a\r\n");
     assert_eq!(code, 200);
     assert!(details.contains("batch"), "{details}");
-}
-
-fn read_until(stream: &mut TcpStream, words: &[u8]) {
-    let mut received = Vec::new();
-    while !received.windows(words.len()).any(|window| window == words) {
-        received.drain(..received.len().saturating_sub(words.len()));
-        let mut chunk = [0; 4_096];
-        let length = stream.read(&mut chunk).unwrap();
-        assert!(length > 0, "the connection has ended");
-        received.extend(&chunk[..length]);
-    }
 }
 
 fn get(path: &str) -> String {

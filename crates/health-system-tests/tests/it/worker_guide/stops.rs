@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use health_testkit::harness::{WAIT_LIMIT, block_on};
+use health_testkit::harness::{WAIT_LIMIT, block_on, until_closed};
 use health_testkit::postgres;
 use health_testkit::server::{Server, free_port};
 use tempfile::TempDir;
@@ -220,7 +220,7 @@ fn the_buffer_keeps_its_events_through_a_deployment_in_an_outage_but_not_through
     stopped.process.wait_for("saved 600 events");
     stopped.process.assert_clean_exit();
     held_up.process.wait_for("saved 100 events");
-    held_up.process.assert_clean_exit();
+    held_up.process.assert_exit(124, "`server` was aborted");
 
     database.restart();
     let files = || fs::read_dir(&spool).unwrap().count();
@@ -233,6 +233,35 @@ fn the_buffer_keeps_its_events_through_a_deployment_in_an_outage_but_not_through
     successor.process.assert_clean_exit();
     assert_eq!(files(), 0);
     assert_eq!(stored_events(&database), (0..750).collect());
+    postgres::end(database);
+}
+
+#[test]
+fn the_buffer_stores_a_full_queue_in_a_stop_although_a_sender_is_kept() {
+    let database = start_database();
+    let spool = TempDir::new().unwrap();
+    let mut command = buffer(database.port, spool.path());
+    let service = Service::start(command.env_remove("DEADLINE"), "/events");
+    until("readiness", || service.is_ready());
+
+    let accepted = block_on(async {
+        let admin = postgres::admin(database.port).await;
+        admin.batch_execute("BEGIN; LOCK events").await.unwrap();
+        let accepted = (0..).take_while(|id| service.submit(*id) == Some(202));
+        let accepted: Ids = accepted.collect();
+
+        signal(&service.process.child, "TERM");
+        until_closed(service.address.parse().unwrap());
+        admin.batch_execute("COMMIT").await.unwrap();
+        accepted
+    });
+
+    assert!(accepted.len() >= 1_000, "{}", accepted.len());
+    until("all events", || stored_events(&database) == accepted);
+    let Service { mut process, .. } = service;
+    assert_eq!(ended(&mut process.child).code(), Some(0));
+    // A worker that waits for its senders gets as far as the save.
+    assert!(!process.output().contains("saving"), "{}", process.output());
     postgres::end(database);
 }
 
@@ -273,6 +302,7 @@ fn the_buffer_does_not_start_without_its_volume_and_reports_a_failed_save() {
     service.submit_all(0..5);
     fs::remove_dir_all(spool).unwrap();
     signal(&service.process.child, "TERM");
+    service.process.wait_for("saving 5 events");
     service.process.wait_for("lost 5 events");
     service.process.assert_exit(71, "`writer` failed");
 }
