@@ -2,8 +2,8 @@
 
 use thiserror::Error;
 
-use crate::integration::util::debug_as_sentence;
 use crate::model::spec::MAX_NAME;
+use crate::sanitize::debug_as_sentence;
 
 /// The reason why a [`Health`](crate::Health) refused a call. A refused call changes nothing.
 #[derive(Clone, PartialEq, Eq, Error)]

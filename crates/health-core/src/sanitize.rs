@@ -108,6 +108,22 @@ pub fn error_chain(error: &dyn std::error::Error) -> String {
     text
 }
 
+/// Implements `Debug` for an error as its message with its sources. That is what people read when
+/// `main` returns it.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __debug_as_sentence {
+    ($error:ty) => {
+        impl ::std::fmt::Debug for $error {
+            fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
+                f.write_str(&$crate::integration::util::error_chain(self))
+            }
+        }
+    };
+}
+
+pub use __debug_as_sentence as debug_as_sentence;
+
 /// Redacts `text`, puts it on one line, and cuts it to `bound` bytes.
 pub(crate) fn sanitize_line<'a>(
     text: Cow<'a, str>,

@@ -38,7 +38,7 @@ pub struct CommandError {
     is_bad_request: bool,
 }
 
-crate::integration::util::debug_as_sentence!(CommandError);
+crate::sanitize::debug_as_sentence!(CommandError);
 
 impl CommandError {
     /// Creates an error with this reason.

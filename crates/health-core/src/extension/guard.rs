@@ -76,7 +76,7 @@ impl CriticalFailure {
 #[error("{0}")]
 pub struct Veto(String);
 
-crate::integration::util::debug_as_sentence!(Veto);
+crate::sanitize::debug_as_sentence!(Veto);
 
 impl Veto {
     /// Creates a veto. The log shows its `reason`.

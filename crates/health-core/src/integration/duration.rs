@@ -20,7 +20,7 @@ pub enum DurationError {
     CapitalM,
 }
 
-crate::integration::util::debug_as_sentence!(DurationError);
+crate::sanitize::debug_as_sentence!(DurationError);
 
 /// Parses a duration with a unit.
 ///

@@ -7,7 +7,7 @@ use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 
-use crate::integration::util::debug_as_sentence;
+use crate::sanitize::debug_as_sentence;
 
 /// The error for a file that cannot be read. It contains nothing of the file.
 #[derive(Clone, Copy, Error)]

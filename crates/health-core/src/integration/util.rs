@@ -10,7 +10,9 @@ pub use crate::log::{LogTarget, PendingLogs};
 pub use crate::model::spec::{MAX_HISTORY, MAX_NAME};
 pub use crate::sanitize::redact::{MASK, Redaction};
 pub use crate::sanitize::truncate::truncate;
-pub use crate::sanitize::{MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, breaks_line, error_chain};
+pub use crate::sanitize::{
+    MAX_DEPTH, MAX_DETAILS, MAX_MESSAGE, breaks_line, debug_as_sentence, error_chain,
+};
 pub use crate::sync::{lock, spawn_thread};
 pub use crate::validate::validate_name;
 
@@ -18,19 +20,3 @@ pub use crate::validate::validate_name;
 pub fn redaction(health: &Health) -> Redaction {
     health.shared().redaction.clone()
 }
-
-/// Implements `Debug` for an error as its message with its sources. That is what people read when
-/// `main` returns it.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! __debug_as_sentence {
-    ($error:ty) => {
-        impl ::std::fmt::Debug for $error {
-            fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
-                f.write_str(&$crate::integration::util::error_chain(self))
-            }
-        }
-    };
-}
-
-pub use __debug_as_sentence as debug_as_sentence;
