@@ -52,7 +52,7 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 
 use crate::server::{
-    Address, BindError, Limits, Listener, ServeError, Server, ServerHandle, ToAddress,
+    Address, BindError, BoundListener, Limits, ServeError, Server, ServerHandle, ToAddress,
 };
 use operators::OperatorsFile;
 use service::AdminService;
@@ -144,7 +144,7 @@ impl AdminServer {
             path: operators::shown(&path).into(),
             problem,
         })?;
-        let listener = Listener::bind(&address)?;
+        let listener = BoundListener::bind(&address)?;
         if tls.is_none() && !listener.is_local() {
             return Err(AdminError::NeedsTls(listener.local_addr().clone()));
         }

@@ -36,7 +36,7 @@ pub(crate) use connection::{ServerCounts, Shared};
 pub use error::{BindError, ServeError};
 pub use handle::ServerHandle;
 pub(crate) use limits::Limits;
-pub(crate) use listener::Listener;
+pub(crate) use listener::BoundListener;
 
 /// The runtime of the caller.
 fn current_runtime() -> io::Result<runtime::Handle> {
@@ -46,7 +46,7 @@ fn current_runtime() -> io::Result<runtime::Handle> {
 /// A bound server for any hyper service, not serving yet.
 #[derive(Debug)]
 pub(crate) struct Server<S> {
-    listener: Listener,
+    listener: BoundListener,
     service: S,
     limits: Limits,
     pub(crate) transport: Transport,
@@ -58,7 +58,7 @@ where
     S: Clone + Send + Sync + 'static,
 {
     /// Creates a server. The service is cloned for each connection.
-    pub(crate) fn new(listener: Listener, service: S, limits: Limits) -> Self {
+    pub(crate) fn new(listener: BoundListener, service: S, limits: Limits) -> Self {
         Self {
             listener,
             service,

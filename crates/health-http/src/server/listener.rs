@@ -14,7 +14,7 @@ use super::unix_socket::SocketFile;
 
 /// A bound socket that does not accept connections yet.
 #[derive(Debug)]
-pub(crate) struct Listener {
+pub(crate) struct BoundListener {
     socket: BoundSocket,
     local: Address,
 }
@@ -27,7 +27,7 @@ enum BoundSocket {
     Unix(std::os::unix::net::UnixListener, SocketFile),
 }
 
-impl Listener {
+impl BoundListener {
     /// Binds `address`, and listens.
     pub(crate) fn bind(address: &(impl ToAddress + ?Sized)) -> Result<Self, BindError> {
         match address.to_address()? {

@@ -269,6 +269,6 @@ fn a_closed_port_can_be_bound_again_at_once() {
         server.assert_serves();
         let address = server.address;
         block_on(server.handle.close());
-        crate::server::Listener::bind(&address.to_string()).unwrap();
+        crate::server::BoundListener::bind(&address.to_string()).unwrap();
     });
 }

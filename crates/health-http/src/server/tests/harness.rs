@@ -9,7 +9,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use crate::Body;
-use crate::server::{Limits, Listener, Server, ServerHandle};
+use crate::server::{BoundListener, Limits, Server, ServerHandle};
 use http::{Request, Response};
 use hyper::body::{Bytes, Incoming};
 use hyper::service::Service;
@@ -82,8 +82,8 @@ pub(crate) struct TestServer {
     pub(crate) address: SocketAddr,
 }
 
-pub(crate) fn bind() -> Listener {
-    Listener::bind("127.0.0.1:0").unwrap()
+pub(crate) fn bind() -> BoundListener {
+    BoundListener::bind("127.0.0.1:0").unwrap()
 }
 
 pub(crate) fn start(limits: Limits) -> TestServer {
