@@ -12,8 +12,6 @@ use std::{env, io};
 
 use axum::{Router, routing::get};
 use health_core::Health;
-use health_core::integration::duration;
-use health_core::integration::util::HumanDuration;
 use health_http::HealthService;
 use health_shutdown::Shutdown;
 use tokio::net::TcpListener;
@@ -21,7 +19,7 @@ use tokio::net::TcpListener;
 #[tokio::main]
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt().with_writer(io::stderr).init();
-    let time = duration::parse_flag(env::args().nth(1).as_deref().unwrap_or("20s"))?;
+    let time = parse_duration(env::args().nth(1).as_deref().unwrap_or("20s"))?;
     let fails = env::args().nth(2).is_some_and(|word| word == "fail");
 
     let health = Health::new();
@@ -46,7 +44,7 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
 async fn migrate(time: Duration, fails: bool) -> io::Result<()> {
     tracing::info!(
         "migrating for {}; meanwhile /readyz and /users respond with 503, and /livez with 200",
-        HumanDuration(time)
+        humantime::format_duration(time)
     );
     tokio::time::sleep(time).await;
     if fails {
@@ -54,4 +52,12 @@ async fn migrate(time: Duration, fails: bool) -> io::Result<()> {
     }
     tracing::info!("migrated; /users now responds with 200");
     Ok(())
+}
+
+/// Parses a duration such as `500ms` or `1m`. A plain number means seconds.
+fn parse_duration(text: &str) -> Result<Duration, humantime::DurationError> {
+    match text.parse::<f64>() {
+        Ok(seconds) => humantime::parse_duration(&format!("{seconds}s")),
+        Err(_) => humantime::parse_duration(text),
+    }
 }

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use health_cluster::{Cluster, Job};
 use health_core::Health;
-use health_core::integration::duration;
 use health_shutdown::Shutdown;
 use health_sqlite::SqliteStore;
 
@@ -19,8 +18,7 @@ use health_sqlite::SqliteStore;
 async fn main() -> Result<ExitCode, Box<dyn Error>> {
     tracing_subscriber::fmt::init();
     let period = std::env::args().nth(1).unwrap_or("1s".into());
-    let period =
-        duration::parse_flag(&period).map_err(|error| format!("invalid period: {error}"))?;
+    let period = parse_duration(&period).map_err(|error| format!("invalid period: {error}"))?;
     // The default node id is the host name, which these replicas share.
     let id = format!("replica-{}", std::process::id());
     let health = Health::builder().node_id(id).build();
@@ -34,4 +32,12 @@ async fn main() -> Result<ExitCode, Box<dyn Error>> {
     });
     cluster.spawn_job(job.timeout(Duration::from_mins(1)))?;
     Ok(shutdown.run().await.exit_process())
+}
+
+/// Parses a duration such as `500ms` or `1m`. A plain number means seconds.
+fn parse_duration(text: &str) -> Result<Duration, humantime::DurationError> {
+    match text.parse::<f64>() {
+        Ok(seconds) => humantime::parse_duration(&format!("{seconds}s")),
+        Err(_) => humantime::parse_duration(text),
+    }
 }

@@ -1,6 +1,7 @@
-//! `cargo xtask tidy`: checks the layers of the crates, their log lines and the links in the
-//! documents, and prints all violations.
+//! `cargo xtask tidy`: checks the layers of the crates, their log lines, the imports of the examples
+//! and the links in the documents, and prints all violations.
 
+mod examples;
 mod layers;
 mod links;
 mod log_lines;
@@ -15,6 +16,7 @@ pub(crate) fn run(sh: &Shell) -> Result<()> {
     let files = read_files(sh)?;
     let mut violations = layers::check(&workspace::load(sh)?.packages);
     violations.extend(log_lines::check(&files));
+    violations.extend(examples::check(&files));
     violations.extend(links::check(&files));
 
     for violation in &violations {

@@ -96,7 +96,9 @@ fn a_slow_start_is_named_by_the_probes_and_abandoned_by_a_signal() {
 
 #[test]
 fn a_slow_start_ends_in_readiness_or_with_70() {
-    Node::start_example("slow_start", &["100ms"]).wait_for("/readyz", 200);
+    for time in ["100ms", "0", "0.1"] {
+        Node::start_example("slow_start", &[time]).wait_for("/readyz", 200);
+    }
     Example::start(Command::new(binary("slow_start")).args(["100ms", "fail"]))
         .assert_exit(70, "`migrations` failed: the column");
 }
