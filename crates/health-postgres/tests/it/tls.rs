@@ -18,6 +18,8 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::run;
 
+mod root_crt;
+
 /// `app` must use TLS, `plain` must not, and `holder` needs a client certificate.
 const RULES: &str = "host all postgres all scram-sha-256
 hostssl all app all scram-sha-256
@@ -294,21 +296,6 @@ async fn compare_each_root_with_psql(path: &Path) {
     postgres::end(server);
 }
 
-/// OpenSSL can verify these forms, and rustls cannot.
-async fn compare_old_forms_with_psql(path: &Path) {
-    let identity = self_signed_of_version_1();
-    let plain = identity.certificate.clone();
-    let trusted = plain.replace(" CERTIFICATE", " TRUSTED CERTIFICATE");
-    let server = start(identity, &plain).await;
-    let url = address("app", server.port) + "?gssencmode=disable&sslmode=require";
-
-    for (root, pem) in [("a plain", plain), ("a trusted", trusted)] {
-        fs::write(path, pem).unwrap();
-        assert!(compare_with_psql(&url, root).await.is_some());
-    }
-    postgres::end(server);
-}
-
 /// Returns a root, and a server's certificate from it with this extension.
 fn issue_with(extension: &str) -> (String, Identity) {
     let directory = tempfile::tempdir().unwrap();
@@ -368,7 +355,6 @@ fn root_crt_and_pggssencmode_refuse_what_they_refuse_in_psql() {
 
         block_on(async {
             compare_each_root_with_psql(&path).await;
-            compare_old_forms_with_psql(&path).await;
             compare_extensions_with_psql(&path).await;
         });
     });
