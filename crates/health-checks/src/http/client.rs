@@ -4,14 +4,15 @@
 //! timeout.
 
 use std::error::Error;
-use std::io;
+use std::io::{self, Read as _};
 use std::net::SocketAddr;
 use std::time::Instant;
 
+use flate2::bufread::MultiGzDecoder;
 use health_connection::Resolver;
 use http_body_util::BodyExt as _;
-use reqwest::header::TRANSFER_ENCODING;
 use reqwest::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderValue};
+use reqwest::header::{CONTENT_ENCODING, TRANSFER_ENCODING};
 use reqwest::redirect::Policy;
 use reqwest::{Body, ClientBuilder, Method, Request, Response, StatusCode, Url, Version};
 use tokio::time::timeout_at;
@@ -24,6 +25,7 @@ use crate::tls::Tls;
 
 const AGENT: &str = concat!("health-checks/", env!("CARGO_PKG_VERSION"));
 const MAX_HEADERS: usize = 1000;
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// Sends each request on a new connection, without a proxy.
 #[derive(Debug, Default)]
@@ -57,17 +59,45 @@ pub struct BufferedResponse {
     pub status: StatusCode,
     /// The headers.
     pub headers: HeaderMap,
-    /// The body, up to the limit.
+    /// The body, up to the limit. A gzip body is decompressed.
     pub body: Vec<u8>,
     /// The trailers, if the body was read to its end.
     pub trailers: HeaderMap,
     /// Whether the body is longer than the limit.
     pub is_truncated: bool,
+    /// Whether the body could not be decompressed to its end.
+    pub(super) is_damaged: bool,
     /// The origin of the URL after redirects.
     pub(super) url: String,
     pub(super) remote: Option<SocketAddr>,
     /// Always 0 with the service's client, which does not report it.
     pub(super) redirects: u8,
+}
+
+impl BufferedResponse {
+    /// Some servers compress although the request does not ask for it. If the service's client has
+    /// decompressed the body, it has also removed the header.
+    fn is_gzip(&self) -> bool {
+        let mut encodings = self
+            .headers
+            .get_all(CONTENT_ENCODING)
+            .iter()
+            .flat_map(HeaderValue::to_str);
+        encodings.any(|encoding| encoding.to_ascii_lowercase().contains("gzip"))
+            && self.body.starts_with(&GZIP_MAGIC)
+    }
+
+    fn decompress(&mut self, max_bytes: usize) {
+        let compressed = std::mem::take(&mut self.body);
+        let decoder = MultiGzDecoder::new(compressed.as_slice());
+        let result = decoder
+            .take(max_bytes as u64 + 1)
+            .read_to_end(&mut self.body);
+
+        self.is_damaged = result.is_err() && !self.is_truncated;
+        self.is_truncated |= self.body.len() > max_bytes;
+        self.body.truncate(max_bytes);
+    }
 }
 
 impl Client {
@@ -270,6 +300,10 @@ pub(super) async fn read(
         }
         read.trailers
             .extend(frame.into_trailers().unwrap_or_default());
+    }
+
+    if read.is_gzip() {
+        read.decompress(max_bytes);
     }
     Ok(read)
 }

@@ -65,11 +65,14 @@ impl Expectation {
 
         let body = &response.body;
         let length = response.body.len();
-        if self.body.iter().all(|text| contains(body, text)) {
+        if response.is_damaged && !self.body.is_empty() {
+            Some("but its gzip body is damaged".into())
+        } else if self.body.iter().all(|text| contains(body, text)) {
             None
         } else if response.is_truncated {
             Some(format!(
-                "without the expected text in the first {length} bytes of its body, the rest is not read"
+                "without the expected text in the first {length} bytes of its body, \
+                 the rest is not read; `max_body_bytes` sets that limit"
             ))
         } else {
             Some("without the expected text in its body".into())
@@ -154,7 +157,8 @@ mod tests {
             (
                 &ok,
                 cut("abc"),
-                ", without the expected text in the first 3 bytes of its body, the rest is not read",
+                ", without the expected text in the first 3 bytes of its body, \
+                 the rest is not read; `max_body_bytes` sets that limit",
             ),
             (&any, cut("abc"), ""),
             (&json, response(200, ""), ""),

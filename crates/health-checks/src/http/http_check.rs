@@ -62,7 +62,7 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// - The default client follows no redirects; see [`max_redirects`](Self::max_redirects).
 /// - The server's certificate needs a subject alternative name. For a client certificate, see
 ///   [`Tls::client_certificate`].
-/// - The check reads up to 64 KiB of the response body.
+/// - The check reads up to 64 KiB of the response body, and decompresses it if it is gzip.
 /// - Credentials in the URL are sent as Basic authorization.
 /// - Messages and the log show only the origin of a URL, because its path or query may contain a
 ///   key. So give the check a name that says what it requests.
@@ -233,7 +233,8 @@ impl HttpCheck {
     }
 
     /// Sets how many bytes of the response body are read. The default is 64 KiB. With 0 the check
-    /// does not wait for the body, which suits an endless stream.
+    /// does not wait for the body, which suits an endless stream. For a gzip body, the limit
+    /// applies both before and after decompression.
     ///
     /// Registration fails above 64 MiB.
     pub fn max_body_bytes(self, bytes: usize) -> Self {

@@ -4,6 +4,7 @@ mod certificate_file;
 mod chain;
 mod client_certificate;
 mod dns;
+mod gzip;
 mod hostile;
 mod http;
 mod impostor;

@@ -99,7 +99,7 @@ async fn an_endless_body_is_read_up_to_the_limit() {
     let state = run_once(http(port).body_contains("y").max_body_bytes(1000)).await;
     assert_unhealthy(
         &state,
-        "in the first 1000 bytes of its body, the rest is not read",
+        "in the first 1000 bytes of its body, the rest is not read; `max_body_bytes` sets that limit",
     );
     assert_healthy(&run_once(http(port).body_contains("xxx")).await);
 }

@@ -18,7 +18,7 @@ use crate::harness::{Monitored, WAIT_LIMIT, block_on, run_command};
 use crate::server::free_port;
 
 /// This build of reqwest has no crypto provider, so it needs a rustls configuration.
-fn builder() -> ClientBuilder {
+pub(super) fn builder() -> ClientBuilder {
     let tls = Tls::not_verified().client_config().unwrap();
     Client::builder().tls_backend_preconfigured(tls).no_proxy()
 }
