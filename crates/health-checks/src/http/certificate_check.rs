@@ -86,7 +86,7 @@ impl CertificateCheck {
     /// |---|---|---|
     /// | `host:port` | at once, as in HTTPS or SMTPS | none |
     /// | `postgres://host:port`, `postgresql://…` | after PostgreSQL's `SSLRequest` | 5432 |
-    /// | `smtp://host:port` | after `STARTTLS` | 25 |
+    /// | `smtp://host:port` | after `STARTTLS` | 25; as in lettre, 587 with `?tls=…` |
     ///
     /// A server that declines TLS is unhealthy. The check never logs in, and keeps only the host
     /// and the port of a URL. For a private authority, use [`tls`](Self::tls) in place of

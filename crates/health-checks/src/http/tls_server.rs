@@ -7,6 +7,8 @@ use health_core::integration::text::trim;
 use super::starttls::Protocol;
 use crate::endpoint::Endpoint;
 
+const FILE_ADVICE: &str = "for a file, use `CertificateCheck::from_file`";
+
 /// A server, and how a client starts TLS with it. It holds no credentials.
 #[derive(Debug)]
 pub(super) struct TlsServer {
@@ -19,21 +21,27 @@ impl TlsServer {
     pub(super) fn parse(address: &str) -> Result<Self, String> {
         let Some((scheme, rest)) = trim(address).split_once("://") else {
             return Ok(Self {
-                endpoint: Endpoint::parse(address)?,
+                endpoint: Endpoint::parse(address)
+                    .map_err(|error| format!("{error}; {FILE_ADVICE}"))?,
                 protocol: Protocol::Tls,
             });
         };
+        let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
+        let (authority, after) = rest.split_at(end);
+
         let (protocol, default_port) = match &*scheme.to_ascii_lowercase() {
             "postgres" | "postgresql" => (Protocol::Postgres, 5432),
+            // In lettre, `tls=required` and `tls=opportunistic` select the submission port.
+            "smtp" if has_parameter(after, &["tls"]) => (Protocol::Smtp, 587),
             "smtp" => (Protocol::Smtp, 25),
+            "file" => return Err(FILE_ADVICE.into()),
             _ => return Err("expected `host:port`, or a `postgres://` or `smtp://` URL".into()),
         };
 
-        let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-        let (authority, after) = rest.split_at(end);
         require(!after.contains('@'), login::AMBIGUOUS)?;
+        // In PostgreSQL's clients, these parameters replace the URL's host and port.
         require(
-            !names_server(after),
+            !has_parameter(after, &["host", "hostaddr", "port"]),
             "the URL names a host or a port in its query; write them as `//host:port`",
         )?;
 
@@ -45,12 +53,11 @@ impl TlsServer {
     }
 }
 
-/// Whether a parameter replaces the URL's host or port, as PostgreSQL's clients allow.
-fn names_server(path_and_query: &str) -> bool {
+fn has_parameter(path_and_query: &str, names: &[&str]) -> bool {
     let parameters = path_and_query.split(['?', '&']).skip(1);
     parameters
         .filter_map(|parameter| parameter.split_once('='))
-        .any(|(name, _)| matches!(name, "host" | "hostaddr" | "port"))
+        .any(|(name, _)| names.contains(&name))
 }
 
 #[cfg(test)]
@@ -68,6 +75,11 @@ mod tests {
             ("postgres://a:b@c@db/d?sslmode=disable", Postgres, "db:5432"),
             ("postgres://a:b%2F@[::1]/host=1", Postgres, "[::1]:5432"),
             ("smtp://mail", Smtp, "mail:25"),
+            ("smtp://mail?tls=required", Smtp, "mail:587"),
+            ("smtp://a:b@mail/me?tls=opportunistic", Smtp, "mail:587"),
+            ("smtp://mail:25?tls=required", Smtp, "mail:25"),
+            ("smtp://mail/tls=required", Smtp, "mail:25"),
+            ("postgres://db?tls=required", Postgres, "db:5432"),
             ("smtp://a@b.example:c@[::1]:587?tls=1", Smtp, "[::1]:587"),
         ] {
             let server = TlsServer::parse(address).unwrap();

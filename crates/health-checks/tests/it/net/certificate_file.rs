@@ -118,3 +118,14 @@ fn a_malformed_path_and_a_server_name_are_refused() {
     assert!(refusal.contains("server_name"), "{refusal}");
     assert_eq!(problem(check()), None);
 }
+
+#[test]
+fn a_path_in_place_of_an_address_names_from_file() {
+    for path in ["/tls/tls.crt", "tls.crt", r"C:\tls.crt", "file:///tls.crt"] {
+        let refusal = problem(CertificateCheck::new(path)).unwrap();
+        assert!(refusal.contains("from_file"), "{refusal}");
+    }
+
+    let refusal = problem(CertificateCheck::new("postgres://db:0/shop")).unwrap();
+    assert!(!refusal.contains("from_file"), "{refusal}");
+}
