@@ -2,8 +2,12 @@
 
 use std::time::{Duration, SystemTime};
 
+use health_connection::limits::StatusLimits;
+use health_core::Status;
+use x509_cert::Version;
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode as _;
+use x509_cert::ext::pkix::BasicConstraints;
 use x509_cert::time::Time;
 
 const DAY: f64 = 86_400.0;
@@ -19,6 +23,7 @@ pub(super) struct Certificate {
     pub(super) issuer: String,
     /// Whether this is the server's own certificate.
     pub(super) is_leaf: bool,
+    pub(super) is_authority: bool,
 }
 
 impl Certificate {
@@ -26,17 +31,36 @@ impl Certificate {
     pub(super) fn parse(der: &[u8], is_leaf: bool) -> Option<Self> {
         let certificate = CertificateInner::<Raw>::from_der(der).ok()?;
         let content = certificate.tbs_certificate();
+        let is_authority = match content.get_extension::<BasicConstraints>() {
+            Ok(Some((_, constraints))) => constraints.ca,
+            // Version 1 has no extensions.
+            _ => content.version() == Version::V1 && content.subject() == content.issuer(),
+        };
         Some(Self {
             not_before: content.validity().not_before.to_unix_duration(),
             not_after: content.validity().not_after.to_unix_duration(),
             subject: content.subject().to_string(),
             issuer: content.issuer().to_string(),
             is_leaf,
+            is_authority,
         })
     }
 
     pub(super) fn is_valid_at(&self, now: SystemTime) -> bool {
         (self.not_before..=self.not_after).contains(&unix_time(now))
+    }
+
+    /// The status by the days that are left, and the limit that they have passed or will pass next.
+    pub(super) fn judge(&self, limits: Option<StatusLimits>, now: SystemTime) -> (Status, f64) {
+        let limits = limits.unwrap_or_else(|| self.default_limits());
+        limits.judge(exact_days_between(now, self.not_after))
+    }
+
+    /// Certificates are usually renewed with a third of their lifetime left. With 21 of 90 days
+    /// left, the renewal has failed for more than a week.
+    fn default_limits(&self) -> StatusLimits {
+        let lifetime = self.not_after.saturating_sub(self.not_before).as_secs_f64() / DAY;
+        StatusLimits::falling((lifetime / 4.0).min(21.0), (lifetime / 10.0).min(3.0))
     }
 }
 
@@ -53,8 +77,11 @@ pub(super) fn date(unix_time: Duration) -> Option<String> {
 
 /// The days from `now` until the Unix time `end`, rounded down to a tenth.
 pub(super) fn days_between(now: SystemTime, end: Duration) -> f64 {
-    let days = (end.as_secs_f64() - unix_time(now).as_secs_f64()) / DAY;
-    (days * 10.0).floor() / 10.0
+    (exact_days_between(now, end) * 10.0).floor() / 10.0
+}
+
+fn exact_days_between(now: SystemTime, end: Duration) -> f64 {
+    (end.as_secs_f64() - unix_time(now).as_secs_f64()) / DAY
 }
 
 #[cfg(test)]

@@ -23,9 +23,6 @@ use crate::net::connect::{connect, deadline, failed};
 use crate::tls::{self, Tls};
 
 const NAME: &str = "certificate";
-/// Days. Certificates for 90 days are usually renewed 30 days before they expire, so with 21 days
-/// left the renewal has failed for more than a week.
-const LIMITS: StatusLimits = StatusLimits::falling(21.0, 3.0);
 /// Ten years.
 const MAX_DAYS: f64 = 3650.0;
 
@@ -33,9 +30,10 @@ const MAX_DAYS: f64 = 3650.0;
 ///
 /// Use it to notice a failed renewal before clients do.
 ///
-/// The check is degraded below 21 days and unhealthy below 3. It is also unhealthy if a server's
-/// certificate is not valid for the name or the time. With [`Tls::not_verified`] it is at best
-/// degraded. Revocation is not checked.
+/// The check is degraded below 21 days and unhealthy below 3. For a short-lived certificate, these
+/// limits are at most a quarter and a tenth of its lifetime. The check is also unhealthy if a
+/// server's certificate is not valid for the name or the time. With [`Tls::not_verified`] it is at
+/// best degraded. Revocation is not checked.
 ///
 /// The whole chain counts: the server's certificate, the intermediate ones that it needs, and the
 /// trusted root. With [`Tls::with_config`] and [`Tls::not_verified`], the roots are not known; then
@@ -47,8 +45,9 @@ const MAX_DAYS: f64 = 3650.0;
 ///
 /// The check is registered as `certificate`, and runs every hour with a timeout of 10 s. Its
 /// details are `days_left` (negative if expired), `not_after`, and `expires_first`: the subject of
-/// the certificate to which these two belong. For a server, it also has `remote_address`,
-/// `latency_ms`, and `tls` (`verified`, `not verified`, `as configured`).
+/// the certificate to which these two belong. That is the first to expire of those with the worst
+/// status. For a server, the check also has `remote_address`, `latency_ms`, and `tls` (`verified`,
+/// `not verified`, `as configured`).
 ///
 /// # Examples
 ///
@@ -68,7 +67,8 @@ pub struct CertificateCheck {
     source: Result<Source, String>,
     server_name: Option<Result<String, String>>,
     tls: Tls,
-    limits: StatusLimits,
+    /// `None` stands for the defaults, which depend on the certificate.
+    limits: Option<StatusLimits>,
     resolver: Resolver,
 }
 
@@ -102,8 +102,9 @@ impl CertificateCheck {
     /// certbot's `fullchain.pem`. Each run reads the file again, and follows symbolic links.
     ///
     /// The file may also have the certificate's issuers and its key, in any order. The key is
-    /// ignored. Of several unrelated certificates, the first counts. The check is unhealthy if the
-    /// file is missing, damaged or larger than 4 MiB.
+    /// ignored. Of several unrelated certificates, the first counts. If that is an authority, the
+    /// first leaf counts too. The check is unhealthy if the file is missing, damaged or larger
+    /// than 4 MiB.
     ///
     /// Only the dates are checked: those of the certificate, of its issuers in the file, and of its
     /// root if [`tls`](Self::tls) trusts that. A server may keep presenting its old certificate
@@ -119,7 +120,7 @@ impl CertificateCheck {
             source,
             server_name: None,
             tls: Tls::default(),
-            limits: LIMITS,
+            limits: None,
             resolver: Resolver::default(),
         }
     }
@@ -143,11 +144,12 @@ impl CertificateCheck {
     }
 
     /// Sets the remaining days below which the check is degraded and unhealthy. The defaults are 21
-    /// and 3. Lower them for certificates that are valid for only a few days.
+    /// and 3, but at most a quarter and a tenth of each certificate's lifetime. Limits that you set
+    /// apply to every certificate of the chain, whatever its lifetime.
     ///
     /// Registration fails unless 0 ≤ `unhealthy` ≤ `degraded` ≤ 3650.
     pub fn lower_limits(mut self, degraded: f64, unhealthy: f64) -> Self {
-        self.limits = StatusLimits::falling(degraded, unhealthy);
+        self.limits = Some(StatusLimits::falling(degraded, unhealthy));
         self
     }
 
@@ -170,7 +172,7 @@ impl CertificateCheck {
 
         let now = clock::wall();
         let roots = self.tls.roots().unwrap_or_default();
-        match chain::first_to_expire_of_file(&certificates, roots, now) {
+        match chain::most_urgent_of_file(&certificates, roots, self.limits, now) {
             Some(first) => self.outcome(&first, now),
             None => self.unparsable(),
         }
@@ -185,7 +187,8 @@ impl CertificateCheck {
         let latency = clock::since_ms(begin);
 
         let now = clock::wall();
-        let outcome = match chain::first_to_expire_of_server(&presented, self.tls.roots(), now) {
+        let roots = self.tls.roots();
+        let outcome = match chain::most_urgent_of_server(&presented, roots, self.limits, now) {
             Some(first) => self.server_outcome(&first, now),
             None => self.unparsable(),
         };
@@ -244,12 +247,13 @@ impl CertificateCheck {
         outcome.with_status(status).with_message(message)
     }
 
-    /// `certificate` is the one that expires first.
+    /// `certificate` is the most urgent one of its chain.
     fn outcome(&self, certificate: &Certificate, now: SystemTime) -> Outcome {
         let label = self.label();
         let subject = &certificate.subject;
         let days = days_between(now, certificate.not_after);
-        let (mut status, threshold) = self.limits.judge(days);
+        let (mut status, threshold) = certificate.judge(self.limits, now);
+        let threshold = (threshold * 1000.0).round() / 1000.0;
 
         let validity = if unix_time(now) < certificate.not_before {
             status = Status::Unhealthy;
@@ -306,7 +310,10 @@ impl Check for CertificateCheck {
             )?,
         }
         self.server_name.clone().transpose()?;
-        Ok(self.limits.validate("lower_limits", 0.0..=MAX_DAYS)?)
+        if let Some(limits) = self.limits {
+            limits.validate("lower_limits", 0.0..=MAX_DAYS)?;
+        }
+        Ok(())
     }
 }
 
@@ -332,6 +339,7 @@ mod tests {
             subject: "CN=x.example".into(),
             issuer: "CN=R3".into(),
             is_leaf: true,
+            is_authority: false,
         };
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(end - days * 86_400);
         (leaf, now)

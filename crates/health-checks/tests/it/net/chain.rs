@@ -296,3 +296,97 @@ async fn in_a_file_each_issuer_counts_in_any_order_and_without_a_trusted_root() 
         }
     }
 }
+
+#[tokio::test]
+async fn the_default_limits_follow_the_lifetime() {
+    use CheckStatus::{Degraded, Healthy, Unhealthy};
+    let [server, root] = ["localhost", "Root"].map(Party::new);
+    let trusted = trusting(&[&root.signed_by(&root, 1000)]);
+
+    for (lifetime, left, status, words) in [
+        (45, 15, Healthy, "is valid for 15 days"),
+        (45, 7, Degraded, "is valid for 7 days, limit 11.25"),
+        (45, 2, Unhealthy, "is valid for 2 days, limit 3"),
+        (90, 22, Healthy, "is valid for 22 days"),
+        (90, 20, Degraded, "is valid for 20 days, limit 21"),
+        (90, 4, Degraded, "is valid for 4 days, limit 21"),
+        (90, 2, Unhealthy, "is valid for 2 days, limit 3"),
+        (6, 2, Healthy, "is valid for 2 days"),
+        (6, 0, Unhealthy, "is valid for 0 days, limit 0.6"),
+    ] {
+        let own = server.between(&root, left - lifetime, left);
+        let state = run(&server, &[&own], &trusted).await;
+        assert_eq!(state.status(), status, "{state:?}");
+        assert!(state.message().ends_with(words), "{state:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_new_certificate_for_hours_is_healthy_unless_limits_are_set() {
+    let server = Party::new("localhost");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let check = || CertificateCheck::from_file(file.path());
+
+    for hours in [24, 1] {
+        let mut params = server.params(0, 0);
+        params.not_before = SystemTime::now().into();
+        params.not_after = params.not_before + Duration::from_hours(hours);
+        std::fs::write(&file, params.self_signed(&server.key()).unwrap().pem()).unwrap();
+
+        assert_healthy(&run_once(check()).await);
+        assert_unhealthy(&run_once(check().lower_limits(21.0, 3.0)).await, "limit 3");
+    }
+}
+
+#[tokio::test]
+async fn a_short_lived_certificate_does_not_hide_its_issuer() {
+    let [server, sub, root] = ["localhost", "Sub", "Root"].map(Party::new);
+    let own = server.between(&sub, -4, 2);
+    let trusted = trusting(&[&root.signed_by(&root, 1000)]);
+    let [expiring, renewed] = [10, 1000].map(|days| sub.signed_by(&root, days));
+
+    for state in [
+        run(&server, &[&own, &expiring], &trusted).await,
+        run(&server, &[&own, &expiring], &Tls::not_verified()).await,
+        run_on_file(&[&own, &expiring], &Tls::default()).await,
+    ] {
+        assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
+        let words = "depends on `CN=Sub`, which is valid for 10 days, limit 21";
+        assert!(state.message().contains(words), "{state:?}");
+    }
+
+    for chain in [[&own, &expiring, &renewed], [&own, &renewed, &expiring]] {
+        let state = run(&server, &chain, &trusted).await;
+        assert_healthy(&state);
+        assert_eq!(detail(&state, "days_left"), 2.0);
+    }
+}
+
+#[tokio::test]
+async fn a_root_at_the_start_of_a_file_does_not_hide_the_leaf() {
+    let [server, sub, root, other] = ["localhost", "Sub", "Root", "Other"].map(Party::new);
+    let [expired, valid] = [-2, 60].map(|days| server.signed_by(&sub, days));
+    let [old_root, expiring_root, top] = [-2, 30, 3000].map(|days| root.signed_by(&root, days));
+    let unrelated = other.signed_by(&other, 3000);
+    let issuer = sub.signed_by(&root, 1000);
+    let self_signed = server.signed_by(&server, 90);
+    let version_1 = super::impostor::version_1().certificate;
+
+    for (file, days_left) in [
+        (vec![&top, &expired], -2.0),
+        (vec![&top, &unrelated, &expired], -2.0),
+        (vec![&unrelated, &top, &issuer, &expired], -2.0),
+        (vec![&version_1, &expired], -2.0),
+        (vec![&top, &valid, &expired], 60.0),
+        (vec![&expiring_root, &valid], 30.0),
+        (vec![&top], 3000.0),
+        (vec![&self_signed], 90.0),
+        (vec![&self_signed, &expired], 90.0),
+        (vec![&valid, &old_root], 60.0),
+        (vec![&valid, &issuer, &expired], 60.0),
+    ] {
+        let state = run_on_file(&file, &Tls::default()).await;
+        assert_eq!(detail(&state, "days_left"), days_left, "{state:?}");
+        assert_eq!(state.is_healthy(), days_left > 0.0, "{state:?}");
+    }
+}

@@ -52,7 +52,7 @@ fn serve(config: Arc<ServerConfig>) -> u16 {
 }
 
 /// A self-signed certificate without extensions. OpenSSL before 3.2 gives it X.509 version 1.
-fn version_1() -> Identity {
+pub(super) fn version_1() -> Identity {
     let directory = tempfile::tempdir().unwrap();
     let key = self_signed("localhost").key;
     fs::write(directory.path().join("key"), &key).unwrap();
