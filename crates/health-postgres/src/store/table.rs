@@ -1,7 +1,7 @@
 //! The statement that creates the store's table, and what its errors mean.
 
 use health_cluster::StoreError;
-use health_connection::ServerError;
+use health_connection::{ErrorKind, ServerError};
 
 use super::{sqlstate, store_error};
 
@@ -19,6 +19,8 @@ const GRANT_TO_OWNER: &str = "GRANT ALL ON health_cluster TO CURRENT_USER";
 
 /// Our own SQLSTATE, for a new table that is in a publication.
 const PUBLISHED: &str = "ZH001";
+/// The SQLSTATE if the role may use no schema of its `search_path`.
+const NO_SCHEMA: &str = "3F000";
 /// The SQLSTATEs of a `CREATE TABLE` that lost the race with another member.
 const ALREADY_CREATED: [&str; 3] = ["23505", "42710", "42P07"];
 
@@ -46,6 +48,11 @@ pub(super) fn explain(error: ServerError) -> Result<(), StoreError> {
                  {CREATE_TABLE}; {REVOKE_FROM_VISITORS};"
             );
             Err(StoreError::Refused(message.into()))
+        }
+        code if code == Some(NO_SCHEMA) || *error.kind() == ErrorKind::Permission => {
+            let advice = "run the migration in the documentation of `PostgresStore`";
+            let subject = format!("{SUBJECT} ({advice}): postgres");
+            Err(store_error(error, &subject))
         }
         _ => Err(store_error(error, &format!("{SUBJECT}: postgres"))),
     }

@@ -223,6 +223,21 @@ async fn a_cascade_is_compared_with_its_primary() {
 }
 
 #[tokio::test]
+async fn the_middle_server_of_a_cascade_names_the_source_for_its_leaves() {
+    let primary = start().await;
+    let middle = start_streaming_standby(&primary).await;
+    let source = primary_source(&middle);
+    let error = source.poll().await.unwrap_err();
+    assert!(error.message().ends_with("primary is expected"), "{error}");
+
+    let leaf = start_standby(&middle);
+    Node::start(source)
+        .reports(Unhealthy, "one `PostgresStandby` for each leaf")
+        .await;
+    [leaf, middle, primary].into_iter().for_each(end);
+}
+
+#[tokio::test]
 async fn paused_replay_is_named_and_an_old_lag_is_critical_at_the_first_poll() {
     let primary = start().await;
     let standby = start_streaming_standby(&primary).await;
