@@ -1,17 +1,24 @@
 //! Decides whether a member may restart after a critical failure. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use health_core::integration::util::HumanDuration;
 use health_core::model::Budget;
 use serde::{Deserialize, Serialize};
 
-use crate::membership::member::{Fitness, Member};
+use crate::membership::member::{Fitness, Member, MemberId};
 use crate::membership::member_list::Observed;
 use crate::store::StoreError;
 
 /// A reservation expires after 5 minutes, so that a restart that does not help cannot block the
 /// other members.
 const EXPIRY_MS: u64 = 300_000;
+/// The first member without sight waits this long, so that a short outage of the store restarts
+/// none.
+const SHORTEST_WAIT: Duration = Duration::from_mins(1);
+/// The last member without sight waits this long.
+const LONGEST_WAIT: Duration = Duration::from_mins(5);
 
 /// The members that restart, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,16 +143,14 @@ impl RestartRequest<'_> {
         self.check_limit(restarting, counted.count() + 1)
     }
 
-    /// Decides while the store fails with `error`, and no peer responds.
+    /// Whether the member waits until it sees the others again, after the store has failed with
+    /// `error` and no peer has responded.
     ///
     /// A check that counts for readiness may fail everywhere, for the same reason as the store. Any
     /// other check, such as that of the memory, must not wait for the end of an unrelated outage.
-    pub(crate) fn decide_without_sight(&self, error: &StoreError) -> Result<(), String> {
+    pub(crate) fn needs_sight(&self, error: &StoreError) -> bool {
         // After a conflict the store works, and other members are reserving their restarts.
-        if self.counts_for_readiness || matches!(error, StoreError::Conflict) {
-            return Err(format!("cannot see the other members: {error}"));
-        }
-        Ok(())
+        self.counts_for_readiness || matches!(error, StoreError::Conflict)
     }
 
     /// Whether `other` is one of the members of which a budget allows its share to restart.
@@ -161,6 +166,44 @@ impl RestartRequest<'_> {
         }
         Err(format!(
             "{restarting} of {members} members are restarting; at most {allowed} may restart at a time"
+        ))
+    }
+}
+
+/// The wait of a member without *sight*, which means that it reaches neither the store nor a peer.
+///
+/// Such members cannot take turns, so they spread their restarts in the order of their names. The
+/// length is fixed at the start: a member that moved up as the others leave would follow them at
+/// once.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RestartWait {
+    since: Duration,
+    length: Duration,
+}
+
+impl RestartWait {
+    /// Begins the wait of `me`, given the last known `others`.
+    pub(crate) fn new(me: &MemberId, others: &[MemberId], now: Duration) -> Self {
+        let earlier = others.iter().filter(|other| *other < me).count();
+        let length = match others.len() {
+            0 => Duration::ZERO,
+            count => {
+                #[allow(clippy::cast_precision_loss, reason = "exact up to 2^53")]
+                let share = earlier as f64 / count as f64;
+                SHORTEST_WAIT + LONGEST_WAIT.saturating_sub(SHORTEST_WAIT).mul_f64(share)
+            }
+        };
+        Self { since: now, length }
+    }
+
+    /// Permits the restart once the wait is over. The store has failed with `error`.
+    pub(crate) fn decide(self, error: &StoreError, now: Duration) -> Result<(), String> {
+        if now >= self.since + self.length {
+            return Ok(());
+        }
+        let length = HumanDuration::rounded(self.length);
+        Err(format!(
+            "cannot see the other members, so the restart waits for {length}: {error}"
         ))
     }
 }
@@ -280,8 +323,44 @@ mod tests {
                 counts_for_readiness,
                 ..request("a", None)
             };
-            let found = request.decide_without_sight(&error);
-            assert_eq!(found.is_ok(), permitted, "{request:?}: {error}");
+            assert_eq!(
+                request.needs_sight(&error),
+                !permitted,
+                "{request:?}: {error}"
+            );
+        }
+    }
+
+    #[test]
+    fn without_sight_the_members_are_spread_over_minutes_one_to_five() {
+        let id = |text: &str| {
+            let (name, incarnation) = text.split_once('/').unwrap_or((text, ""));
+            MemberId {
+                name: name.to_owned(),
+                incarnation: incarnation.to_owned(),
+            }
+        };
+        let error = StoreError::Unavailable("timeout".into());
+        let start = Duration::from_hours(1);
+        for (me, others, seconds) in [
+            ("a", "", 0),
+            ("a", "b", 60),
+            ("b", "a", 300),
+            ("a", "b c", 60),
+            ("b", "c a", 180),
+            ("c", "a b", 300),
+            ("b", "a c d e", 120),
+            // Two processes with one name must not restart together.
+            ("a/1", "a/2", 60),
+            ("a/2", "a/1", 300),
+        ] {
+            let others: Vec<_> = others.split_whitespace().map(id).collect();
+            let wait = RestartWait::new(&id(me), &others, start);
+            let is_over = |second: &u64| {
+                let now = start + Duration::from_secs(*second);
+                wait.decide(&error, now).is_ok()
+            };
+            assert_eq!((0..600).find(is_over), Some(seconds), "{me} {others:?}");
         }
     }
 

@@ -8,7 +8,7 @@ use health_core::integration::util::HumanDuration;
 use tokio::time::timeout;
 
 use super::heartbeats::read_members;
-use crate::availability::restart::{RestartRequest, Restarts};
+use crate::availability::restart::{RestartRequest, RestartWait, Restarts};
 use crate::membership::member::{Fitness, Member, is_critical};
 use crate::membership::member_list::Source;
 use crate::shared::Shared;
@@ -44,9 +44,12 @@ impl Guard for Shared {
             let message = format!("no response within {}", HumanDuration(STORE_TIMEOUT));
             Err(StoreError::Unavailable(message.into()))
         });
+
+        // Only a further request without sight continues the wait.
+        let wait = self.lock().restart_waits.remove(request.check);
         let decision = match reserved {
             Ok(decision) => decision,
-            Err(error) => decide_without_store(self, request, &error),
+            Err(error) => decide_without_store(self, request, wait, &error),
         };
         decision.map_err(Veto::new)
     }
@@ -66,23 +69,33 @@ fn reserve_restart(
     restarts.reserve(request, &others, shared.clock.unix_ms())
 }
 
-/// Decides from the responses of the peers, after the store has failed with `error`.
+/// Decides from the responses of the peers, or else by a `wait`, after the store has failed with
+/// `error`.
 fn decide_without_store(
     shared: &Shared,
     request: RestartRequest<'_>,
+    wait: Option<RestartWait>,
     error: &StoreError,
 ) -> Result<(), String> {
-    let state = shared.lock();
-    let others = state
-        .member_list
-        .observed(Source::Peers, shared.clock.now());
+    let mut state = shared.lock();
+    let now = shared.clock.now();
+    let others = state.member_list.observed(Source::Peers, now);
     // The list of members is known once the store has been read.
     let is_alone = others.is_empty() && state.stability.epoch > 0;
-    if is_alone || state.source == Some(Source::Peers) {
-        request.decide_without_store(&others)
-    } else {
-        request.decide_without_sight(error)
+    // The last member may only be alone because the others are restarting.
+    if (is_alone && wait.is_none()) || state.source == Some(Source::Peers) {
+        return request.decide_without_store(&others);
     }
+    if request.needs_sight(error) {
+        return Err(format!("cannot see the other members: {error}"));
+    }
+
+    let wait = wait.unwrap_or_else(|| {
+        let others = state.member_list.last_known().map(Member::member_id);
+        RestartWait::new(&shared.me, &Vec::from_iter(others), now)
+    });
+    state.restart_waits.insert(request.check.to_owned(), wait);
+    wait.decide(error, now)
 }
 
 /// Ends this member's reservation once the member has recovered, with or without a restart.

@@ -69,6 +69,13 @@ impl Heartbeats {
 
         let source = {
             let mut state = shared.lock();
+            if result.is_ok() {
+                // A wait for a restart ends with the outage. A store that takes heartbeats may
+                // still be too slow for a reservation, and then the wait ends with its failure.
+                let had_store = state.store_failure.is_none();
+                let waits = &mut state.restart_waits;
+                waits.retain(|check, _| had_store && me.member.fails(check));
+            }
             state.store_failure = result
                 .as_ref()
                 .err()

@@ -3,10 +3,12 @@
 use std::fmt;
 use std::mem::DropGuard;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use health_cluster::{MemoryStore, Record, Records, Store, StoreError, Version, keys};
 use tokio::sync::watch;
+use tokio::time::sleep;
 
 #[derive(Clone, Copy, Default)]
 pub(crate) enum Fault {
@@ -32,6 +34,8 @@ pub(crate) enum Fault {
     CrashesWriter(&'static str),
     /// Calls wait until the fault ends.
     Stalls,
+    /// Each call takes 1.5 s: enough for a heartbeat, but too long to reserve a restart.
+    Slow,
     /// The store warns of a lack of space, and says whether it was told that its member leads.
     FillsUp,
 }
@@ -82,6 +86,10 @@ impl FaultyStore {
         match (fault, verb) {
             (Fault::Unavailable, _) => Err(StoreError::Unavailable("connection refused".into())),
             (Fault::Panics, _) => panic!("a bug"),
+            (Fault::Slow, _) => {
+                sleep(Duration::from_millis(1500)).await;
+                Ok(&self.records)
+            }
             (Fault::LogsWhenDropped, _) => {
                 let _log = DropGuard::new((), |()| tracing::warn!("slow statement"));
                 std::future::pending().await

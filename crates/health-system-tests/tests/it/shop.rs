@@ -229,16 +229,20 @@ async fn a_leak_waits_for_its_turn_while_the_store_works() {
 }
 
 #[tokio::test]
-async fn without_the_store_a_leak_restarts_and_a_check_of_readiness_waits() {
+async fn without_the_store_only_a_member_that_knows_no_other_restarts_at_once() {
     let mut database = postgres::start().await;
     let url = postgres::admin_address(database.port);
-    let [mut leaking, failing] = start_members(&format!("--store {url}"));
+    let [leaking, failing] = start_members(&format!("--store {url}"));
     database.kill();
+    let mut sole = Shop::start(&format!("--store {url}")).ready();
 
     leaking.fail_check("memory");
     failing.fail_check("db");
-    leaking.assert_exits(70);
-    failing.until_logged("cannot see the other members");
+    sole.fail_check("memory");
+    sole.assert_exits(70);
+    leaking.until_logged("cannot see the other members, so the restart waits for ");
+    leaking.assert_logged("shutting down", false);
+    failing.until_logged("cannot see the other members: ");
     failing.assert_logged("shutting down", false);
 }
 

@@ -22,10 +22,14 @@ const STEP: Duration = Duration::from_millis(100);
 struct FaultyStore {
     records: MemoryStore,
     is_down: AtomicBool,
+    is_slow: AtomicBool,
 }
 
 impl FaultyStore {
-    fn connect(&self) -> Result<&MemoryStore, StoreError> {
+    async fn connect(&self) -> Result<&MemoryStore, StoreError> {
+        if self.is_slow.load(Relaxed) {
+            sleep(Duration::from_millis(1500)).await;
+        }
         if self.is_down.load(Relaxed) {
             return Err(StoreError::Unavailable("connection refused".into()));
         }
@@ -36,11 +40,11 @@ impl FaultyStore {
 #[async_trait]
 impl Store for FaultyStore {
     async fn get(&self, key: &str) -> Result<Option<Record>, StoreError> {
-        self.connect()?.get(key).await
+        self.connect().await?.get(key).await
     }
 
     async fn list(&self, prefix: &str) -> Result<Records, StoreError> {
-        self.connect()?.list(prefix).await
+        self.connect().await?.list(prefix).await
     }
 
     async fn put(
@@ -49,11 +53,11 @@ impl Store for FaultyStore {
         expected: Option<&Version>,
         value: &[u8],
     ) -> Result<Version, StoreError> {
-        self.connect()?.put(key, expected, value).await
+        self.connect().await?.put(key, expected, value).await
     }
 
     async fn delete(&self, key: &str, expected: &Version) -> Result<(), StoreError> {
-        self.connect()?.delete(key, expected).await
+        self.connect().await?.delete(key, expected).await
     }
 }
 
@@ -71,6 +75,8 @@ struct Service {
     store: Arc<FaultyStore>,
     budget: Option<f64>,
     probes: Probes,
+    /// Whether the replicas have no listener for their peers.
+    is_isolated: bool,
     replicas: Vec<Replica>,
 }
 
@@ -78,6 +84,17 @@ impl Service {
     async fn start(budget: Option<f64>) -> Self {
         let mut service = Self {
             budget,
+            ..Self::default()
+        };
+        service.deploy(["a", "b", "c"]).await;
+        service
+    }
+
+    /// Starts replicas that see each other only through the store.
+    async fn start_isolated(probes: impl Into<Probes>) -> Self {
+        let mut service = Self {
+            probes: probes.into(),
+            is_isolated: true,
             ..Self::default()
         };
         service.deploy(["a", "b", "c"]).await;
@@ -99,10 +116,13 @@ impl Service {
 
     async fn start_replica(&self, name: &str, passes: Arc<AtomicBool>) -> Replica {
         let health = Health::builder().node_id(name).build();
-        let cluster = Cluster::builder(&health)
-            .listen_for_peers("127.0.0.1:0")
-            .interval(INTERVAL)
-            .lease(INTERVAL * 3);
+        let mut cluster = Cluster::builder(&health);
+        if !self.is_isolated {
+            cluster = cluster
+                .listen_for_peers("127.0.0.1:0")
+                .interval(INTERVAL)
+                .lease(INTERVAL * 3);
+        }
         cluster.join(self.store.clone()).await.unwrap();
         let check = check_fn_with_state("db", passes.clone(), |passes| async move {
             passes.load(Relaxed)
@@ -222,4 +242,57 @@ async fn replicas_with_a_failure_outside_of_readiness_take_turns_and_stay_ready_
             replica.passes.store(replica.has_restarted, Relaxed);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replicas_that_wait_for_their_turn_keep_waiting_while_the_store_is_briefly_away_or_slow() {
+    for is_slow in [false, true] {
+        let mut service = Service::start_isolated(Probe::Health).await;
+        service.set_passing([false; 3]);
+        service.run(3).await;
+        assert_eq!(service.restarted(), 1);
+
+        let store = service.store.clone();
+        let fault = if is_slow {
+            &store.is_slow
+        } else {
+            &store.is_down
+        };
+        fault.store(true, Relaxed);
+        let repair = async {
+            sleep(Duration::from_secs(if is_slow { 50 } else { 12 })).await;
+            fault.store(false, Relaxed);
+        };
+        tokio::join!(service.run(1), repair);
+        assert_eq!(service.restarted(), 1, "slow: {is_slow}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn in_a_long_outage_of_the_store_leaking_replicas_restart_one_after_the_other() {
+    let mut service = Service::start_isolated(Probe::Health).await;
+    service.store.is_down.store(true, Relaxed);
+    service.set_passing([false; 3]);
+    service.run(2).await;
+
+    for expected in [[true, false, false], [true, true, false], [true; 3]] {
+        service.run(2).await;
+        let restarted = service.replicas.iter().map(|replica| replica.has_restarted);
+        assert_eq!(restarted.collect::<Vec<_>>(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_store_a_failure_of_liveness_or_of_a_worker_waits_less_than_a_minute() {
+    let mut service = Service::start_isolated(Probe::Live).await;
+    service.store.is_down.store(true, Relaxed);
+    service.set_passing([true, true, false]);
+    service.run(2).await;
+    assert_eq!(service.restarted(), 0);
+
+    let shutdown = &service.replicas[1].shutdown;
+    let worker = shutdown.spawn_worker("mail", INTERVAL, |_| async {});
+    worker.unwrap();
+    service.run(1).await;
+    assert_eq!(service.restarted(), 2);
 }
