@@ -203,6 +203,22 @@ pub(crate) struct ClusterJobs {
 }
 
 impl ClusterJobs {
+    /// Adds the successes that earlier leaders have published to this member's `own_jobs`. The
+    /// record of a job with a short period lacks the latest ones.
+    pub(crate) fn add_known_successes(&self, own_jobs: &mut JobStates) {
+        for (name, job) in own_jobs {
+            if let Some(rounds) = &mut job.rounds
+                && !rounds.has_succeeded_in_term
+                && let Some(known) = self
+                    .jobs
+                    .get(name)
+                    .and_then(|job| job.state.rounds.as_ref())
+            {
+                rounds.succeeded_ms = rounds.succeeded_ms.max(known.succeeded_ms);
+            }
+        }
+    }
+
     /// Merges what the live `members` and the `leader` publish. `leader` is `None` while its jobs
     /// are unknown. A job is missing if no leader has had it for `grace`.
     pub(crate) fn observe(
@@ -231,14 +247,7 @@ impl ClusterJobs {
                     job.led_at = now;
                     job.is_missing = false;
                     job.state.problem.clone_from(&state.problem);
-                    if let Some(mut rounds) = state.rounds.clone() {
-                        // The record of a job with a short period lacks its latest successes.
-                        if !rounds.has_succeeded_in_term {
-                            let known = job.state.rounds.and_then(|before| before.succeeded_ms);
-                            rounds.succeeded_ms = rounds.succeeded_ms.max(known);
-                        }
-                        job.state.rounds = Some(rounds);
-                    }
+                    job.state.rounds = state.rounds.clone().or(job.state.rounds);
                 }
                 Some(None) => job.is_missing = now > job.led_at + grace,
                 None => {}
@@ -344,7 +353,8 @@ mod tests {
                 ..Rounds::default()
             });
             let problem = None;
-            let jobs = [("a".to_owned(), JobState { problem, rounds })].into();
+            let mut jobs = [("a".to_owned(), JobState { problem, rounds })].into();
+            cluster.add_known_successes(&mut jobs);
             let time = Duration::ZERO;
             cluster.observe(&[("worker", &jobs)], Some(&jobs), time, time);
 

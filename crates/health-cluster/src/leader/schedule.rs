@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use crate::clock::millis;
 
 const MINUTE: Duration = Duration::from_secs(60);
-/// A job with a shorter period stores only the first attempt of a term, interruptions, and changes
-/// of its result.
+/// A job with a shorter period stores only the first attempt of a term, interruptions, changes of
+/// its result, and one success in this time.
 pub(crate) const MIN_STORED_PERIOD: Duration = MINUTE;
 /// A further loss pauses the job.
 const TOLERATED_LOSSES: u32 = 2;

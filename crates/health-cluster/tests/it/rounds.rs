@@ -398,7 +398,7 @@ async fn a_result_that_cannot_be_stored_does_not_keep_a_stopping_member_from_rel
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_short_period_stores_only_changes_and_does_not_flood_the_log() {
+async fn a_short_period_floods_neither_the_store_nor_the_log() {
     let log = Log::default();
     let _captured = log.capture();
     let (health, store) = (node("a"), FaultyStore::default());
@@ -430,9 +430,9 @@ async fn a_short_period_stores_only_changes_and_does_not_flood_the_log() {
     }
 
     versions.dedup();
-    // The first result, the first failure, and the next success. The first start was replaced at
-    // once.
-    assert_eq!(versions.len(), 3);
+    // The first result, the first failure and the next success, and each of the two successes again
+    // a minute later. The first start was replaced at once.
+    assert_eq!(versions.len(), 5);
     assert_eq!(
         log.text().matches("no such table").count(),
         2,
