@@ -5,6 +5,7 @@ use health_core::{CheckStatus, Status};
 
 use crate::clock;
 use crate::incidents::incident::Incident;
+use crate::leader::context::NAME;
 use crate::leader::job_status::JobStatus;
 use crate::membership::member::Member;
 use crate::shared::{ClusterState, Shared};
@@ -16,14 +17,19 @@ pub(crate) fn all(shared: &Shared) -> Vec<Section> {
     let doubt = doubt_about_jobs(&state);
 
     let incidents = state.incidents.iter().cloned().map(incident_row);
+    let has_failing_job = jobs
+        .values()
+        .any(|job| job.state.describe_problem().is_some());
     let members = state.members.iter().cloned();
+    let members = members.map(|member| member_row(member, leader, has_failing_job));
+    let now_ms = shared.clock.unix_ms();
     let jobs = jobs
         .iter()
-        .map(|(name, job)| job_row(name, job, doubt.as_deref()));
+        .map(|(name, job)| job_row(name, job, doubt.as_deref(), now_ms));
     vec![
         Section::new("Leader", leader.is_none().then(|| no_leader_row(&state))),
         Section::new("Incidents", incidents),
-        Section::new("Members", members.map(|member| member_row(member, leader))),
+        Section::new("Members", members),
         Section::new("Jobs", jobs),
         #[cfg(feature = "config")]
         Section::new(
@@ -61,11 +67,11 @@ fn incident_row(incident: Incident) -> Row {
         .field("began", Field::Time(incident.since))
 }
 
-fn member_row(member: Member, leader: Option<&String>) -> Row {
+fn member_row(member: Member, leader: Option<&String>, has_failing_job: bool) -> Row {
     let is_leader = leader == Some(&member.id);
     let mut row = Row::new(&member.id)
         .status(member.status)
-        .message(member_message(&member));
+        .message(member_message(&member, has_failing_job));
     if is_leader {
         row = row.highlight();
     }
@@ -109,7 +115,7 @@ fn member_row(member: Member, leader: Option<&String>) -> Row {
 }
 
 /// Says why the member stops, and which of its checks fail.
-fn member_message(member: &Member) -> String {
+fn member_message(member: &Member, has_failing_job: bool) -> String {
     let mut parts = Vec::new();
     if let Some(stopping) = &member.stopping {
         let reason = &stopping.reason;
@@ -125,14 +131,24 @@ fn member_message(member: &Member) -> String {
             _ => "failing",
         };
         parts.push(format!("{label}: {}", member.failing.join(", ")));
-    } else if member.status == CheckStatus::Unhealthy && !member.critical.is_empty() {
-        // A check that waits for evidence makes its member unhealthy without failing.
-        parts.push(format!("waiting for: {}", member.critical.join(", ")));
+    } else if !member.critical.is_empty() {
+        let names = member.critical.join(", ");
+        match member.status {
+            // A check that waits for evidence makes its member unhealthy without failing.
+            CheckStatus::Unhealthy => parts.push(format!("waiting for: {names}")),
+            CheckStatus::Degraded => parts.push(format!("not passing: {names}")),
+            _ => {}
+        }
+    }
+
+    // A heartbeat names no degraded checks, but a failing job degrades this one on every member.
+    if has_failing_job && member.status == CheckStatus::Degraded && !member.fails(NAME) {
+        parts.push(format!("degraded: {NAME}"));
     }
     parts.join("; ")
 }
 
-fn job_row(name: &str, job: &JobStatus, doubt: Option<&str>) -> Row {
+fn job_row(name: &str, job: &JobStatus, doubt: Option<&str>, now_ms: u64) -> Row {
     let problem = job.problem();
     let mut row = match (&problem, doubt) {
         (Some(problem), _) => Row::new(name)
@@ -152,6 +168,7 @@ fn job_row(name: &str, job: &JobStatus, doubt: Option<&str>) -> Row {
     // its schedule.
     if doubt.is_none() && problem == rounds.problem() {
         let next = match rounds.due_ms {
+            Some(at) if at <= now_ms => text("due now"),
             Some(at) => Field::Time(clock::system_time(at)),
             None => text("running now"),
         };

@@ -31,7 +31,7 @@ pub(crate) struct JobState {
 
 impl JobState {
     /// What is wrong with the job, and what happens next.
-    fn describe_problem(&self) -> Option<String> {
+    pub(crate) fn describe_problem(&self) -> Option<String> {
         match &self.problem {
             Some(problem) => Some(problem.clone()),
             None => self.rounds.as_ref()?.problem(),
@@ -186,7 +186,7 @@ impl JobStatus {
     pub(crate) fn problem(&self) -> Option<String> {
         match (self.is_missing, &self.member) {
             (true, Some(member)) => Some(format!(
-                "of `{member}` is not running, because the leader does not have it"
+                "is not running, because the leader does not have it (`{member}` has it)"
             )),
             (true, None) => Some("is not running, because no member has it".to_owned()),
             (false, Some(_)) => self.state.describe_problem(),
@@ -262,7 +262,7 @@ impl ClusterJobs {
 mod tests {
     use super::*;
 
-    const ON_WORKER: &str = "of `worker` is not running, because the leader does not have it";
+    const ON_WORKER: &str = "is not running, because the leader does not have it (`worker` has it)";
     const RUNNING: &str = ", and an attempt is running";
     const NOWHERE: &str = "is not running, because no member has it";
 

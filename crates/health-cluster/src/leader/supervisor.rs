@@ -129,7 +129,7 @@ async fn run_endless(runner: &mut Runner<'_>, epoch: u64) -> Result<Infallible, 
         }
 
         runner.report(&attempt, backoff);
-        let failure = publisher.here(attempt.exit.describe());
+        let failure = publisher.describe_failure(&attempt.exit);
         let due = runner.time_after(backoff);
         let problem = format!("{failure}, and the next attempt is due at {due}");
         publisher.end_call(Some(problem));

@@ -132,11 +132,23 @@ async fn a_changed_period_applies_at_once_and_an_overdue_round_runs_once() {
 #[tokio::test(start_paused = true)]
 async fn a_failed_round_is_repeated_with_backoff_and_is_reported_until_it_succeeds() {
     for (plan, message, starts) in [
-        (Plan::Fail, "returned an error", "a@0 a@4 a@10 b@17"),
-        (Plan::Panic, "panicked", "a@0 a@4 a@10 b@17"),
-        (Plan::Hang, "exceeded its timeout of 5 min", "a@0 a@10 b@20"),
+        (
+            Plan::Fail,
+            "returned an error on `a` (details in the log of `a`)",
+            "a@0 a@4 a@10 b@17",
+        ),
+        (
+            Plan::Panic,
+            "panicked on `a` (details in the log of `a`)",
+            "a@0 a@4 a@10 b@17",
+        ),
+        (
+            Plan::Hang,
+            "exceeded its timeout of 5 min on `a`",
+            "a@0 a@10 b@20",
+        ),
     ] {
-        let failure = format!("the job `import` {message} on `a`");
+        let failure = format!("the job `import` {message}");
         let message = format!("{failure}, and the next attempt is due");
         let fleet = Fleet::new(plan);
         let (a_node, a) = fleet.join("a", PERIOD).await;

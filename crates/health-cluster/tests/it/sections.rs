@@ -1,12 +1,14 @@
 //! The tables of a cluster on the page.
 
 use std::assert_matches;
+use std::future::ready;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use health_cluster::{Job, MemoryStore};
 use health_core::extension::Field;
 use health_core::integration::endpoints::{Subject, timeline};
 use health_core::integration::extensions::extension_sections;
-use health_core::{CheckStatus, Health, check_fn};
+use health_core::{CheckExt, CheckStatus, Health, ReporterSpec, check_fn};
 use tokio::time::sleep;
 
 use super::faulty_store::{Fault, FaultyStore};
@@ -150,4 +152,46 @@ async fn the_failures_of_an_unknown_member_are_shown_as_past() {
     let row = &table(&health, "Members")[1];
     assert_eq!(row.status, Some(CheckStatus::Unknown));
     assert_eq!(row.message, "last seen failing: db");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_degraded_member_names_the_checks_that_its_heartbeat_has() {
+    let store = MemoryStore::new();
+    let (health, _cluster) = join("a", &store).await;
+    let (other, _other_cluster) = join("b", &store).await;
+    let cache = other.register_reporter(ReporterSpec::new("cache")).unwrap();
+    cache.set_degraded("slow");
+    sleep(LEASE).await;
+    let row = &table(&health, "Members")[1];
+    assert_eq!(row.status, Some(CheckStatus::Degraded));
+    assert_eq!(row.message, "");
+
+    // The check passes once, and then stays below its threshold.
+    let passes = AtomicBool::new(true);
+    let check = check_fn("db", move |_| ready(passes.swap(false, Ordering::Relaxed)));
+    other
+        .register(check.critical().thresholds(1000, 1))
+        .unwrap();
+    sleep(LEASE * 10).await;
+    let row = &table(&health, "Members")[1];
+    assert_eq!(row.status, Some(CheckStatus::Degraded));
+    assert_eq!(row.message, "not passing: db");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attempt_whose_time_has_passed_is_due_now() {
+    let store = FaultyStore::default();
+    let health = node("a");
+    let cluster = builder(&health).lease(LEASE * 100).interval(LEASE * 10);
+    let cluster = cluster.join(store.clone()).await.unwrap();
+    let job = Job::every("import", LEASE * 20, |_| async {}).timeout(LEASE);
+    cluster.spawn_job(job).unwrap();
+    sleep(LEASE * 19).await;
+    let next_attempt = || field(&table(&health, "Jobs")[0], "next attempt").cloned();
+    assert_matches!(next_attempt(), Some(Field::Time(_)));
+
+    // The attempt waits until its start is stored.
+    store.set(Fault::Stalls);
+    sleep(LEASE * 2).await;
+    assert_eq!(next_attempt(), Some(Field::Text("due now".into())));
 }
