@@ -77,9 +77,10 @@ function timeAxis(left, right, now, future) {
     label.style.translate = `${-share}%`;
     axis.append(label);
   };
+  const age = isCurrent() ? 0 : (nodeNow() - node.now) / 1000;
   // Labels that would overlap are left out.
-  if (now > 35) put(`${formatDuration(Math.round(-left))} ago`, 0);
-  put("now", now);
-  if (future && now < 80) put(`in ${formatDuration(Math.round(right))}`, 100);
+  if (now > 35) put(formatRelative(Math.round(left) - age), 0);
+  put(formatRelative(-age), now);
+  if (future && now < 80) put(formatRelative(Math.round(right) - age), 100);
   return axis;
 }

@@ -136,7 +136,7 @@ function renderCheckAges() {
   for (const { check, row } of checks.values()) {
     if (row.hidden) continue;
     setText(row.age, check.enabled === false ? "–" : ago(check.at));
-    if (live && !isLate) setText(row.statusAge, ["healthy", "off"].includes(kindOf(check)) ? "" : `for ${timeSince(check.since)}`);
+    if (isCurrent()) setText(row.statusAge, ["healthy", "off"].includes(kindOf(check)) ? "" : `for ${timeSince(check.since)}`);
   }
 }
 
@@ -183,7 +183,13 @@ function isFailing(check) {
 
 function searchTerms() {
   const terms = filters.text.toLowerCase().match(/no[nt][ _-]*(healthy|failing|critical)(?!\S)|\S+/g) ?? [];
-  return terms.map((term) => TERMS.get(term.replace(/^no[nt][ _-]*/, "not ")) ?? ((_, text) => text.includes(term)));
+  return terms.map((term) => TERMS.get(term.replace(/^no[nt][ _-]*/, "not ")) ?? textTerm(term));
+}
+
+// A form of "fail" also finds the failing checks, whose text may only say "unhealthy".
+function textTerm(term) {
+  const meansFailing = term.startsWith("fail") && ["failing", "failed", "fails", "failures"].some((word) => word.startsWith(term));
+  return (check, text) => text.includes(term) || (meansFailing && isFailing(check));
 }
 
 function applyFilters(stays) {

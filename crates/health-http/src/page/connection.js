@@ -35,6 +35,9 @@ let failures = 0;
 let eventStream = null; // the AbortController of the open stream
 let streamPausedUntil = 0;
 
+// Whether the page shows its data as current.
+const isCurrent = () => live && !isLate;
+
 class Unauthorized extends Error {}
 // A response has arrived, but not the state.
 class BadResponse extends Error {}
@@ -68,9 +71,12 @@ function explainStatus(status) {
 
 async function requestState(query, signal) {
   const response = await request(STATE + query, signal);
-  return response.json().catch((error) => {
+  const state = await response.json().catch((error) => {
     throw error instanceof SyntaxError ? new BadResponse("the response is not JSON") : error;
   });
+  const isState = Number.isFinite(state?.now) && [state.checks, state.sections, state.transitions].every(Array.isArray);
+  if (!isState) throw new BadResponse("the response is not the state of a node");
+  return state;
 }
 
 // Requests only the checks that have changed, unless the page may lack others.

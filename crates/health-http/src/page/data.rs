@@ -126,8 +126,9 @@ pub(super) fn render(
         maintenance_end,
         timeline,
     } = overview(health);
-    let now = unix_millis(clock::wall());
     let sections = extension_sections(health);
+    // The page takes a later time in a section for a planned one.
+    let now = unix_millis(clock::wall());
     let shared = extension_state(health);
 
     let mut not_live = liveness.as_ref().map(BannerJson::of_probe);

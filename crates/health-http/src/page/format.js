@@ -35,9 +35,11 @@ function formatDateTime(ms) {
   return Math.abs(nodeNow() - ms) < 43_200_000 ? formatTime(ms) : `${date} ${formatTime(ms)}`;
 }
 const formatWithOffset = (ms) => `${formatDateTime(ms)} ${formatOffset(ms)}`;
-function formatRelative(ms) {
-  const ahead = Math.floor((ms - nodeNow()) / 1000);
-  return ahead > 0 ? `in ${formatDuration(ahead)}` : ago(ms);
+// A time that is `seconds` ahead, or in the past if that is negative.
+function formatRelative(seconds) {
+  const distance = Math.floor(Math.abs(seconds));
+  if (distance === 0) return "now";
+  return seconds > 0 ? `in ${formatDuration(distance)}` : `${formatDuration(distance)} ago`;
 }
 // Messages are also written to logs, so their times are in RFC 3339. The page shows them like its other times.
 const RFC_3339 = /\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z\b/g;

@@ -70,7 +70,7 @@ function renderBanner(box, title, banner, lastLine) {
 
 function renderFacts() {
   // Without new data, nothing says that the node is still up.
-  const now = live && !isLate ? nodeNow() : node.now;
+  const now = isCurrent() ? nodeNow() : node.now;
   const facts = [
     [`${node.status} since`, `${formatWithOffset(node.since)} (${formatDuration((now - node.since) / 1000)})`],
     ["up", formatDuration((now - node.start_time) / 1000)],

@@ -62,10 +62,19 @@ function renderValue({ name, kind, value }) {
   switch (kind) {
     case "text": return formatMessage(value);
     case "seconds": return value == null ? "unknown" : formatDuration(value);
-    case "time": return el("time", { datetime: new Date(value).toJSON(), title: formatWithOffset(value) }, formatRelative(value));
+    case "time": return renderTime(value);
     case "bytes": return formatBytes(value);
     case "share": return value == null ? "unknown" : [el("progress", { max: 1, value, "aria-label": name }), ` ${Math.round(value * 100)} %`];
     case "series": return chart(name, value);
     default: return formatNumber(value);
   }
+}
+
+// The exact time is text, because a phone and a keyboard cannot reach a tooltip.
+function renderTime(ms) {
+  const ahead = (ms - nodeNow()) / 1000;
+  // Without new data, nothing says that a planned event has happened.
+  const prefix = ms > node.now && ahead <= -1 ? "due " : "";
+  const relative = el("time", { datetime: new Date(ms).toJSON() }, prefix + formatRelative(ahead));
+  return [relative, " ", el("span", { class: "exact" }, formatWithOffset(ms))];
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use health_cluster::{Cluster, MemoryStore};
-use health_core::Health;
+use health_cluster::{Cluster, Job, MemoryStore};
 use health_core::integration::extensions::extension_command;
+use health_core::{BoxError, Health};
 use health_shutdown::Shutdown;
 use serde_json::{Value, json};
 use sqlx::sqlite::SqliteConnectOptions;
@@ -116,7 +116,8 @@ fn the_end_of_a_maintenance_is_shown() {
             let banner = "[...document.querySelectorAll('#not-ready p')].map((it) => it.innerText)";
             assert_eq!(browser.eval(banner).await, json!(lines));
 
-            let cell = "document.querySelector('[data-name=\"maintenance ends\"]')?.textContent";
+            let cell =
+                "document.querySelector('[data-name=\"maintenance ends\"] time')?.textContent";
             assert_eq!(browser.eval(cell).await, json!(for_ms.map(|_| "in 5 h")));
             assert_eq!(browser.text("[data-name=ready]").await, "no");
         }
@@ -151,5 +152,36 @@ fn a_stopping_member_says_why_and_what_it_waits_for() {
         assert_eq!(members, "other ! stopping,served ✓ healthy");
         assert_eq!(browser.text("[data-key=served] .words").await, "");
         assert!(!browser.text("#sections").await.contains("drain_delay"));
+    });
+}
+
+#[test]
+fn a_failed_job_names_the_log_with_its_error_and_the_check_that_it_degrades() {
+    let served = Served::new(|service| service);
+    browse(async |browser| {
+        let store = MemoryStore::new();
+        let worker = Health::builder().node_id("worker").build();
+        worker.start().unwrap();
+        let cluster = Cluster::join(&worker, store.clone()).await.unwrap();
+        let hour = Duration::from_hours(1);
+        let job = Job::every("import", hour, |_| async {
+            Err(BoxError::from("no such table"))
+        });
+        cluster.spawn_job(job.timeout(hour)).unwrap();
+        Cluster::join(&served.health, store).await.unwrap();
+
+        browser.open_page(&served.address).await;
+        let message =
+            |row| format!("document.querySelector('tr[data-key={row}] .words')?.innerText");
+        let failure = "returned an error on `worker` (details in the log of `worker`), and ";
+        browser
+            .until(&format!("{}?.startsWith({failure:?})", message("import")))
+            .await;
+        for member in ["served", "worker"] {
+            browser
+                .until(&format!("{} === 'degraded: cluster'", message(member)))
+                .await;
+        }
+        assert!(!browser.text("body").await.contains("no such table"));
     });
 }

@@ -145,7 +145,7 @@ fn a_response_without_the_state_is_named_as_the_cause() {
         let service = HealthService::builder(&served.health).details().build();
         let (proxy, refusal) = tokio::sync::watch::channel(None);
         let app = Router::new().fallback(async move |request: Request| match *refusal.borrow() {
-            Some(status) => (status, "<p>a proxy</p>").into_response(),
+            Some(response) => IntoResponse::into_response(response),
             None => service.respond(&request).into_response(),
         });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -155,13 +155,18 @@ fn a_response_without_the_state_is_named_as_the_cause() {
             .spawn(async { axum::serve(listener, app).await.unwrap() });
         browser.open_page(&address).await;
 
-        for (status, cause, may_be_down) in [
-            (StatusCode::FORBIDDEN, "forbidden (403)", false),
-            (StatusCode::NOT_FOUND, "this address (404)", false),
-            (StatusCode::OK, "not JSON", false),
-            (StatusCode::BAD_GATEWAY, "responds with 502", true),
+        let html = "<p>a proxy</p>";
+        let other_json = r#"{"status": "ok", "checks": []}"#;
+        for (status, body, cause, may_be_down) in [
+            (StatusCode::OK, "{}", "not the state of a node", false),
+            (StatusCode::FORBIDDEN, html, "forbidden (403)", false),
+            (StatusCode::OK, "null", "not the state of a node", false),
+            (StatusCode::NOT_FOUND, html, "this address (404)", false),
+            (StatusCode::OK, other_json, "not the state of a node", false),
+            (StatusCode::OK, html, "not JSON", false),
+            (StatusCode::BAD_GATEWAY, html, "responds with 502", true),
         ] {
-            proxy.send_replace(Some(status));
+            proxy.send_replace(Some((status, body)));
             browser
                 .until(&format!(
                     "(refresh(), $('lost').innerText.includes({cause:?}))"

@@ -160,17 +160,62 @@ fn on_a_phone_what_is_wrong_comes_before_what_is_well() {
     });
 }
 
+/// The time of day, as a browser in UTC shows it.
+fn exact(time: SystemTime) -> String {
+    let seconds = time
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap()
+        .as_secs();
+    format!(
+        "{:02}:{:02}:{:02} UTC",
+        seconds / 3600 % 24,
+        seconds / 60 % 60,
+        seconds % 60
+    )
+}
+
+#[test]
+fn relative_times_keep_counting_after_the_connection_is_lost() {
+    const TIMES: &str = "[...document.querySelectorAll('#sections time, .axis span')]\
+                         .map((it) => it.textContent).join()";
+    let served = Served::new(|service| service);
+    let hour = Duration::from_hours(1);
+    let series = Series::new("s", vec![[-3600.0, 0.0], [0.0, 1.0]]);
+    let row = Row::new("import")
+        .field("last", Field::Time(SystemTime::now() - hour * 3))
+        .field("next", Field::Time(SystemTime::now() + hour / 2))
+        .field("later", Field::Time(SystemTime::now() + hour * 5))
+        .field("lag", Field::Series(series));
+    served.health.attach("rows", Rows(vec![row])).unwrap();
+
+    browse(async |browser| {
+        browser.open_page(&served.address).await;
+        browser
+            .eval("(window.fetch = () => Promise.reject(new Error('cut'))) && true")
+            .await;
+        browser.until("!$('lost').hidden").await;
+
+        browser.eval("clockOffset += 2 * 3_600_000").await;
+        let expected = "5 h ago,due 1.5 h ago,in 3 h,3 h ago,2 h ago";
+        browser.until(&format!("{TIMES} === {expected:?}")).await;
+
+        let soon = "[-1.5, -0.5, 0.5, 1.5].map(formatRelative).join()";
+        assert_eq!(browser.eval(soon).await, "1 s ago,now,now,in 1 s");
+    });
+}
+
 #[test]
 fn tables_have_no_empty_columns_and_readable_times() {
     let served = Served::new(|service| service);
     browse(async |browser| {
-        let now = SystemTime::now();
+        let due = SystemTime::now() + Duration::from_hours(5);
+        let when = SystemTime::now() - Duration::from_hours(3);
         let job = Row::new("import")
             .status(CheckStatus::Healthy)
             .field("version", Field::Text(String::new()))
-            .field("due", Field::Time(now + Duration::from_hours(5)));
+            .field("due", Field::Time(due));
         let action = Row::new("flush")
-            .field("when", Field::Time(now - Duration::from_hours(3)))
+            .field("when", Field::Time(when))
             .message("unfinished since 2020-06-15T12:00:00.123456789Z");
         let tables = Tables(vec![
             Section::new("Incidents", []),
@@ -183,12 +228,18 @@ fn tables_have_no_empty_columns_and_readable_times() {
         browser.emulate("Emulation.setTimezoneOverride", zone).await;
         browser.open_page(&served.address).await;
         let cells = "[...document.querySelectorAll('#sections section')]\
-                     .map((it) => [...it.querySelectorAll('h2, th, td')].map((it) => it.textContent).join('|'))";
+                     .map((it) => [...it.querySelectorAll('h2, th, td')].map((it) => it.innerText.replace('\\n', ' ')).join('|'))";
         assert_eq!(
             browser.eval(cells).await,
             json!([
-                "Jobs|status|name|due|✓ healthy|import|in 5 h",
-                "Actions|name|when|message|flush|3 h ago|unfinished since 2020-06-15 12:00:00 UTC",
+                format!(
+                    "Jobs|status|name|due|✓ healthy|import|in 5 h {}",
+                    exact(due)
+                ),
+                format!(
+                    "Actions|name|when|message|flush|3 h ago {}|unfinished since 2020-06-15 12:00:00 UTC",
+                    exact(when)
+                ),
             ])
         );
 
