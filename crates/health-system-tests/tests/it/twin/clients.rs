@@ -67,7 +67,7 @@ const REQUESTS: &[Row] = &[
     ("a handler that has cancelled a read", |s| s.stall(&upload("/upload/cancelled", 1_000)), Cut),
     ("an unread response", |s| s.stall(&get("/megabytes/32")), Cut),
     ("a download that pauses", |s| s.read_after(PAUSE, &get("/megabytes/32")), Finished),
-    ("curl with a limited rate", limit_rate, Cut),
+    ("curl with a limited rate", |s| curl(s, "/megabytes/32", &["--limit-rate", "100k"]), Cut),
     ("a handler that ends in time", |s| s.read_after(Duration::ZERO, &get("/sleep/8")), Finished),
     ("a handler that still works", |s| s.stall(&get("/sleep/99")), Cut),
     ("the same with a pipelined request", |s| s.stall(&get("/sleep/99").repeat(2)), Cut),
@@ -142,6 +142,21 @@ fn only_the_exit_waits_for_an_http2_client_that_has_fallen_asleep() {
     }
 }
 
+/// Plain axum closes the connection once the kernel has the last byte, and so loses the end.
+#[test]
+fn an_http2_download_finishes_if_its_client_confirms_the_shutdown_in_the_middle_of_it() {
+    let downloads = ["axum", "tonic"].map(|server| {
+        thread::spawn(move || {
+            let service = Service::start(server);
+            let flags = ["--http2-prior-knowledge", "--limit-rate", "2M"];
+            let (is_complete, _) = curl(&service, "/megabytes/16", &flags);
+            (is_complete, service.0.end().0.code())
+        })
+    });
+    let results = downloads.map(|download| download.join().unwrap());
+    assert_eq!(results, [(true, Some(0)); 2]);
+}
+
 #[test]
 fn the_handler_of_an_aborted_upload_finds_the_same_error_as_in_plain_axum() {
     let [ours, plain] = ["axum", "plain"].map(|server| {
@@ -200,11 +215,11 @@ fn pause_upload(service: &Service) -> Client {
     (is_complete(stream), None)
 }
 
-/// curl reads in bursts, with long pauses between them.
-fn limit_rate(service: &Service) -> Client {
-    let url = format!("{}/megabytes/32", service.0.address);
+/// With a limited rate, curl reads in bursts, with long pauses between them.
+fn curl(service: &Service, path: &str, flags: &[&str]) -> Client {
+    let url = format!("{}{path}", service.0.address);
     let mut curl = Command::new("curl");
-    curl.args(["-s", "--limit-rate", "100k", "--max-time", "25", &url]);
+    curl.args(["-s", "--max-time", "25", &url]).args(flags);
     let mut curl = curl.stdout(Stdio::piped()).spawn().unwrap();
     curl.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
 
