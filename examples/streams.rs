@@ -83,17 +83,19 @@ async fn echo(upgrade: WebSocketUpgrade, stop: Stop) -> Response {
 }
 
 /// Tells the client to reconnect. The client keeps sending until it sees that, so its messages are
-/// handled until its own close frame, for which the wait is 2 s.
+/// handled until its own close frame, for which it waits 2 s in all.
 #[expect(clippy::disallowed_methods, reason = "a service may read the clock")]
 async fn close(socket: &mut WebSocket) {
-    let limit = Instant::now() + Duration::from_secs(2);
+    let mut limit = Instant::now() + Duration::from_secs(2);
     let frame = CloseFrame {
         code: close_code::RESTART,
         reason: "shutting down".into(),
     };
     let _ = timeout_at(limit, socket.send(Message::Close(Some(frame)))).await;
     while let Ok(Some(Ok(message))) = timeout_at(limit, socket.recv()).await {
+        let began = Instant::now();
         handle(message, socket).await;
+        limit += began.elapsed();
     }
 }
 

@@ -240,16 +240,24 @@ fn a_socket_finishes_slow_messages_and_does_not_wait_for_a_silent_client() {
     let _silent = HANDLERS.map(|path| connect(&address, path));
 
     signal(&replica.child, "TERM");
-    for socket in &mut sockets {
-        // The close frame has arrived, but the client has not read it.
-        socket.get_ref().peek(&mut [0]).unwrap();
-        socket.send(Message::text("slow")).unwrap();
-        socket.send(Message::text("behind it")).unwrap();
-    }
+    // These do not fit into one read, so the socket must wait for the client again.
+    let large = "x".repeat(100_000);
+    thread::scope(|scope| {
+        for socket in &mut sockets {
+            scope.spawn(|| {
+                // The close frame has arrived, but the client has not read it.
+                socket.get_ref().peek(&mut [0]).unwrap();
+                socket.send(Message::text("slow")).unwrap();
+                for _ in 0..20 {
+                    socket.send(Message::text(&large)).unwrap();
+                }
+            });
+        }
+    });
 
-    let mut stored = stored_by(replica);
-    stored.sort_unstable();
-    assert_eq!(stored, ["behind it", "behind it", "slow", "slow"]);
+    let stored = stored_by(replica);
+    let count = |text: &str| stored.iter().filter(|stored| *stored == text).count();
+    assert_eq!((count("slow"), count(&large)), (2, 40));
 }
 
 #[test]
