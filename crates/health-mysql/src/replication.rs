@@ -8,7 +8,7 @@ use health_connection::ServerError;
 
 use crate::connection::{ConnectionSource, TextRow, unexpected_answer};
 
-/// A position in the binary log of a primary, or in a relay log.
+/// A position in the binary log of a primary.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogPosition {
     pub(crate) file: String,
@@ -29,8 +29,6 @@ pub(crate) struct Channel {
     pub(crate) received: LogPosition,
     /// The end of the last transaction that the SQL thread has applied.
     pub(crate) executed: LogPosition,
-    /// Where that transaction ends in the relay log.
-    pub(crate) relayed: LogPosition,
     /// What the replica has received: on MariaDB a GTID position, if it replicates by GTID; on
     /// MySQL the GTID set since its relay log began.
     pub(crate) received_gtids: Option<String>,
@@ -41,8 +39,6 @@ pub(crate) struct Channel {
     pub(crate) attempted_transactions: Option<u64>,
     /// MariaDB: how many of those attempts were retries.
     pub(crate) retries: u64,
-    /// MariaDB: how many heartbeats an idle primary has sent since the last `CHANGE MASTER`.
-    pub(crate) heartbeats: u64,
     /// The number of the error that stopped a thread.
     pub(crate) error: Option<u64>,
     /// The configured delay, in seconds.
@@ -97,10 +93,6 @@ impl Channel {
                 offset: renamed_column(row, "Exec_Source_Log_Pos", "Exec_Master_Log_Pos")
                     .unwrap_or(0),
             },
-            relayed: LogPosition {
-                file: row.named("Relay_Log_File").unwrap_or_default(),
-                offset: row.named("Relay_Log_Pos").unwrap_or(0),
-            },
             received_gtids: row.named(if gtid_mode.is_some() {
                 "Gtid_IO_Pos"
             } else {
@@ -108,7 +100,6 @@ impl Channel {
             }),
             uses_current_pos: gtid_mode.is_some_and(|mode| mode == "Current_Pos"),
             attempted_transactions: attempted_transactions(row),
-            heartbeats: row.named("Slave_received_heartbeats").unwrap_or(0),
             retries: row.named("Retried_transactions").unwrap_or(0),
             error: error_number(row, "Last_SQL_Errno")
                 .or_else(|| error_number(row, "Last_IO_Errno")),

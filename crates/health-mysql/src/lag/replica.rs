@@ -114,9 +114,7 @@ impl MysqlReplica {
     /// next poll. The source cannot see the data, so any of these observations counts as a repair:
     ///
     /// - A poll finds the replica without its channel.
-    /// - The replica was repointed while it kept running. MySQL shows that by a new relay log.
-    ///   MariaDB shows it by clearing `Slave_received_heartbeats`, so the repointing goes unnoticed
-    ///   if the primary was never idle for long enough to send a heartbeat.
+    /// - A MariaDB replica's count of transactions has started again while the server kept running.
     /// - The replica follows a new primary, and had not resumed replication from the old one.
     /// - A MariaDB replica has applied the whole new log.
     pub fn primary(mut self, source: impl Into<ConnectionSource>) -> Self {

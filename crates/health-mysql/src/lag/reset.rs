@@ -33,11 +33,14 @@ pub(super) async fn may_have_skipped(
     if !lock(watch).needs(&observation) {
         return Ok(false);
     }
+    if observation.counts.is_none() {
+        return Ok(lock(watch).observe(&observation, ChannelMark::new(channel, None)));
+    }
 
     // The status lies between two start times, so that it is known to be from that process.
-    let started = start_time(replica, applied).await?;
+    let started = start_time(replica).await?;
     let later = Server::query(replica).await?;
-    let is_same_process = start_time(replica, applied).await? == started;
+    let is_same_process = start_time(replica).await? == started;
     let later = later.channel(Some(&channel.name))?;
     let mark = ChannelMark::new(later, started.filter(|_| is_same_process));
 

@@ -223,9 +223,15 @@ async fn on_mariadb_a_failover_is_proven_unless_the_successor_was_reset() {
         assert_refuses_to_repoint(&replica).await;
     }
 
-    // The operator has repaired the replica.
-    on(&replica, "STOP REPLICA").await;
-    on(&replica, "CHANGE MASTER TO master_heartbeat_period = 30").await;
+    // Nor does a change of its settings, although that clears the count of heartbeats.
+    let change = "CHANGE MASTER TO master_connect_retry = 10, master_heartbeat_period = 30";
+    on(&replica, &format!("STOP REPLICA; {change}; START REPLICA")).await;
+    is_idle(&replica).await;
+    assert_remembers_reset(&source).await;
+
+    // The operator follows the message.
+    on(&replica, "STOP REPLICA; RESET REPLICA ALL").await;
+    source.unknown("is not a replica").await;
     follow(&replica, &first, "").await;
     assert_caught_up(&source).await;
 }
@@ -406,18 +412,19 @@ async fn a_replica_that_skips_writes_after_a_reset_is_not_current_until_it_is_re
     on(&replica, "START REPLICA").await;
     assert_remembers_reset(&source).await;
 
-    // The replica applies the whole new log.
+    // The replica applies the whole new log. Only MariaDB's counters show that.
     on(&replica, "STOP REPLICA").await;
-    let rewind = mariadb_or_mysql(
-        "RESET MASTER; SET GLOBAL gtid_slave_pos = ''",
-        "RESET BINARY LOGS AND GTIDS; RESET REPLICA",
-    );
-    on(&replica, rewind).await;
-    on(&replica, "START REPLICA").await;
+    reset(&replica).await;
+    if mysql::is_mariadb() {
+        on(&replica, "SET GLOBAL gtid_slave_pos = ''; START REPLICA").await;
+    } else {
+        on(&replica, "RESET REPLICA ALL").await;
+        source.unknown("is not a replica").await;
+        follow(&replica, &primary, "").await;
+    }
     assert_caught_up(&source).await;
 }
 
-/// The primary is never idle for long enough to send a heartbeat.
 #[tokio::test]
 async fn a_delayed_replica_is_told_a_cure_for_a_reset_that_works() {
     let (primary, replica) = pair().await;
@@ -438,7 +445,27 @@ async fn a_delayed_replica_is_told_a_cure_for_a_reset_that_works() {
     assert_remembers_reset(&source).await;
     source.remarked("run RESET REPLICA ALL").await;
 
+    // MySQL starts a new relay log for any change of the settings.
+    on(&replica, "FLUSH RELAY LOGS; FLUSH RELAY LOGS").await;
+    write(&primary, 1).await;
+    assert_remembers_reset(&source).await;
+    let change = mariadb_or_mysql(
+        "CHANGE MASTER TO master_connect_retry = 10",
+        "CHANGE REPLICATION SOURCE TO source_connect_retry = 10",
+    );
+    on(&replica, &format!("STOP REPLICA; {change}; START REPLICA")).await;
+    assert_remembers_reset(&source).await;
+
+    // A backup brings the primary's position with it.
     on(&replica, "STOP REPLICA; RESET REPLICA ALL").await;
+    let (read, set) = mariadb_or_mysql(
+        ("SELECT @@gtid_binlog_pos", "gtid_slave_pos"),
+        ("SELECT @@gtid_executed", "gtid_purged"),
+    );
+    let position = admin(primary.port).await.query_first(read).await;
+    let position: String = position.unwrap().unwrap();
+    reset(&replica).await;
+    on(&replica, &format!("SET GLOBAL {set} = '{position}'")).await;
     source.unknown("is not a replica").await;
     follow(&replica, &primary, "").await;
     assert_caught_up(&source).await;
