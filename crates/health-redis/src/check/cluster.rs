@@ -6,12 +6,14 @@
 //! requests while it reconnects to the whole cluster.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crc16::XMODEM;
 use futures_util::future::{join, join_all, try_join};
-use health_connection::{ErrorKind, ServerError, Stage, within};
+use health_connection::{ErrorKind, ServerError, Stage, now, within};
+use health_core::integration::emit;
 use health_core::integration::util::lock;
 use health_core::{Outcome, Status};
 use redis::cluster_async::ClusterConnection;
@@ -25,33 +27,36 @@ use crate::connection::ConnectionSource;
 use crate::error::unless_refused;
 use crate::refusals::RefusedWrites;
 
+/// How long a shard's key is not read after a denial. Each denial is an entry in the ACL log.
+const DENIAL_PAUSE: Duration = Duration::from_mins(10);
+const UNTESTED: &str = "redis shards are not tested by a key, so an unreachable one can go \
+    unnoticed: the user lacks `+exists ~health:*`";
+
+/// The first and the last slot of one of a shard's ranges. Messages name a shard by them, because
+/// the client may use another node than the primary that the cluster lists.
+type Slots = (u16, u16);
+
 /// The shards of a cluster, as the latest run has found them.
 pub(super) struct Cluster {
     connection: ClusterConnection,
     shards: Mutex<Vec<Arc<Shard>>>,
+    has_logged_denial: AtomicBool,
 }
 
 struct Shard {
-    listing: Listing,
+    slots: Slots,
     /// A key of this shard, which is never written.
     key: String,
+    /// When the user was last denied that key, unless it has been read since.
+    denied_at: Mutex<Option<Instant>>,
     /// Routes commands as the client routes a write of that key.
     source: ConnectionSource,
     refused_writes: Mutex<RefusedWrites>,
 }
 
-/// A shard in the response to `CLUSTER SLOTS`.
-#[derive(Debug, PartialEq, Eq)]
-struct Listing {
-    /// The address of the primary, for messages.
-    primary: String,
-    /// The first and the last slot of one of its ranges.
-    slots: (u16, u16),
-}
-
 /// The result of a run for one shard.
-struct Finding<'a> {
-    primary: &'a str,
+struct Finding {
+    slots: Slots,
     outcome: Outcome,
     /// `None` if the shard has not responded, and 0 unless the memory is watched.
     used_bytes: Option<u64>,
@@ -62,6 +67,7 @@ impl Cluster {
         Self {
             connection,
             shards: Mutex::default(),
+            has_logged_denial: AtomicBool::new(false),
         }
     }
 
@@ -77,7 +83,12 @@ impl Cluster {
         // The node that lists the shards may hang, so the new list serves the next run. If there
         // is none, the findings show why.
         let (findings, _) = join(findings, self.discover(deadline)).await;
-        summarize(findings)
+
+        let is_denied = shards.iter().any(|shard| lock(&shard.denied_at).is_some());
+        if is_denied && !self.has_logged_denial.swap(true, Ordering::Relaxed) {
+            emit::warn!("{UNTESTED}");
+        }
+        summarize(findings).detail_if_known("warning", is_denied.then_some(UNTESTED))
     }
 
     /// Updates the list of shards.
@@ -86,23 +97,24 @@ impl Cluster {
         let source = ConnectionSource::routed(self.connection.clone(), route);
         let command = cmd("CLUSTER").arg("SLOTS").to_owned();
         let ranges: Vec<Value> = within(deadline, Stage::Query, source.query(&command)).await??;
-        let listings = parse_slots(&ranges).ok_or(ServerError::new(ErrorKind::UnexpectedAnswer))?;
+        let listed = parse_slots(&ranges).ok_or(ServerError::new(ErrorKind::UnexpectedAnswer))?;
 
         let mut shards = lock(&self.shards);
-        let reuse_or_create = |listing: Listing| {
-            let known = shards.iter().find(|shard| shard.listing == listing);
-            known.map_or_else(|| Arc::new(self.shard(listing)), Arc::clone)
+        let reuse_or_create = |slots| {
+            let known = shards.iter().find(|shard| shard.slots == slots);
+            known.map_or_else(|| Arc::new(self.shard(slots)), Arc::clone)
         };
-        *shards = listings.into_iter().map(reuse_or_create).collect();
+        *shards = listed.into_iter().map(reuse_or_create).collect();
         Ok(())
     }
 
-    fn shard(&self, listing: Listing) -> Shard {
-        let key = key_within(listing.slots);
+    fn shard(&self, slots: Slots) -> Shard {
+        let key = key_within(slots);
         let route = SingleNodeRoutingInfo::SpecificNode(Route::new(slot(&key), SlotAddr::Master));
         Shard {
-            listing,
+            slots,
             key,
+            denied_at: Mutex::default(),
             source: ConnectionSource::routed(self.connection.clone(), Some(route)),
             refused_writes: Mutex::default(),
         }
@@ -110,7 +122,7 @@ impl Cluster {
 }
 
 impl Shard {
-    async fn check(&self, check: &RedisCheck, deadline: Instant) -> Finding<'_> {
+    async fn check(&self, check: &RedisCheck, deadline: Instant) -> Finding {
         let mut state = RedisState::default();
         let status = check.query(&self.source, &self.refused_writes, &mut state);
         let queries = Box::pin(try_join(status, self.read_key()));
@@ -125,7 +137,7 @@ impl Shard {
             Err(error) => (error.outcome(NAME), None),
         };
         Finding {
-            primary: &self.listing.primary,
+            slots: self.slots,
             outcome,
             used_bytes,
         }
@@ -137,16 +149,22 @@ impl Shard {
     ///
     /// Skipped while the cluster reports a problem, because the client would only retry.
     async fn read_key(&self) -> Result<(), ServerError> {
-        if cluster_problem(&cluster_info(&self.source).await?).is_none() {
-            let command = cmd("EXISTS").arg(&self.key).to_owned();
-            unless_refused(self.source.query::<Value>(&command).await)?;
+        let is_paused = lock(&self.denied_at).is_some_and(|at| now() < at + DENIAL_PAUSE);
+        if is_paused || cluster_problem(&cluster_info(&self.source).await?).is_some() {
+            return Ok(());
         }
+
+        let command = cmd("EXISTS").arg(&self.key).to_owned();
+        let response = self.source.query::<Value>(&command).await;
+        let is_denied = matches!(&response, Err(error) if *error.kind() == ErrorKind::Permission);
+        unless_refused(response)?;
+        *lock(&self.denied_at) = is_denied.then(now);
         Ok(())
     }
 }
 
 /// Returns the outcome of the worst shard. It is at most degraded while another shard works.
-fn summarize(findings: Vec<Finding<'_>>) -> Outcome {
+fn summarize(findings: Vec<Finding>) -> Outcome {
     let shards = findings.len();
     let count = |status| {
         let statuses = findings.iter().map(|finding| finding.outcome.status());
@@ -156,7 +174,7 @@ fn summarize(findings: Vec<Finding<'_>>) -> Outcome {
     let is_down = count(Status::Unhealthy) == shards;
 
     // A response, such as that the cluster is down, explains more than a timeout.
-    let severity = |finding: &Finding<'_>| (finding.outcome.status(), finding.used_bytes);
+    let severity = |finding: &Finding| (finding.outcome.status(), finding.used_bytes);
     let Some(worst) = findings.into_iter().max_by_key(severity) else {
         return Outcome::unhealthy("redis cluster has no shard with slots");
     };
@@ -166,13 +184,17 @@ fn summarize(findings: Vec<Finding<'_>>) -> Outcome {
     if healthy == shards || is_down || is_common {
         return outcome;
     }
-    let message = format!("{} (the shard of {})", outcome.message(), worst.primary);
+    let (first, last) = worst.slots;
+    let message = format!(
+        "{} (the shard with slots {first}-{last})",
+        outcome.message()
+    );
     outcome.with_status(Status::Degraded).with_message(message)
 }
 
 /// Parses ranges of the form `[first, last, [host, port, …], replicas…]`, and keeps the first range
 /// of each primary.
-fn parse_slots(ranges: &[Value]) -> Option<Vec<Listing>> {
+fn parse_slots(ranges: &[Value]) -> Option<Vec<Slots>> {
     let mut shards = BTreeMap::new();
     for range in ranges {
         let [first, last, primary, ..] = range.as_sequence()? else {
@@ -189,16 +211,13 @@ fn parse_slots(ranges: &[Value]) -> Option<Vec<Listing>> {
 
         // A cluster behind a load balancer announces no hosts.
         let host: String = from_redis_value_ref(host).unwrap_or_default();
-        let primary = format!("{host}:{}", number(port)?);
-        shards.entry(primary).or_insert((first, last));
+        shards.entry((host, number(port)?)).or_insert((first, last));
     }
-
-    let listing = |(primary, slots)| Listing { primary, slots };
-    Some(shards.into_iter().map(listing).collect())
+    Some(shards.into_values().collect())
 }
 
 /// Returns a key whose slot is in this range.
-fn key_within((first, last): (u16, u16)) -> String {
+fn key_within((first, last): Slots) -> String {
     let mut keys = (0..u32::MAX).map(|number| format!("health:{number}"));
     let key = keys.find(|key| (first..=last).contains(&slot(key)));
     key.unwrap_or_default()
@@ -227,12 +246,12 @@ mod tests {
         use Status::{Degraded, Healthy, Unhealthy};
         for (shards, status, message) in [
             ("fine fine", Healthy, "fine"),
-            ("fine silent", Degraded, "silent (the shard of db)"),
-            ("full fine", Degraded, "full (the shard of db)"),
-            ("full silent", Degraded, "silent (the shard of db)"),
+            ("fine silent", Degraded, "silent (the shard with slots 0-4)"),
+            ("full fine", Degraded, "full (the shard with slots 0-4)"),
+            ("full silent", Degraded, "silent (the shard with slots 0-4)"),
             ("full full", Degraded, "full"),
             // One node is cut off from the others.
-            ("down fine", Degraded, "down (the shard of db)"),
+            ("down fine", Degraded, "down (the shard with slots 0-4)"),
             ("down silent", Unhealthy, "down"),
             ("silent silent", Unhealthy, "silent"),
         ] {
@@ -243,7 +262,7 @@ mod tests {
                     _ => Unhealthy,
                 };
                 Finding {
-                    primary: "db",
+                    slots: (0, 4),
                     outcome: Outcome::new(status, word),
                     used_bytes: (word != "silent").then_some(0),
                 }
@@ -262,15 +281,10 @@ mod tests {
             let primary = Value::Array(vec![host.clone(), Value::Int(7000)]);
             Value::Array(vec![Value::Int(first), Value::Int(last), primary])
         };
-        let listing = |primary: &str, slots| Listing {
-            primary: primary.to_owned(),
-            slots,
-        };
         let db = Value::BulkString("db".into());
 
         let ranges = [range(0, 4, &db), range(5, 5, &Value::Nil), range(6, 9, &db)];
-        let expected = [listing(":7000", (5, 5)), listing("db:7000", (0, 4))];
-        assert_eq!(parse_slots(&ranges).unwrap(), expected);
+        assert_eq!(parse_slots(&ranges).unwrap(), [(5, 5), (0, 4)]);
 
         for malformed in [range(5, 4, &db), range(0, 16_384, &db), Value::Okay] {
             assert_eq!(parse_slots(&[malformed]), None);

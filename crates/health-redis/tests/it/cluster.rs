@@ -8,6 +8,7 @@ use health_core::{Check, CheckContext, CheckExt, CheckState, Health, Registratio
 use health_redis::{ConnectionSource, DatabaseRole, RedisCheck, RedisKeyValue, RedisPubSub, Tls};
 use health_testkit::authority::Authority;
 use health_testkit::harness::{Monitored, WAIT_LIMIT};
+use health_testkit::log::Log;
 use health_testkit::server::{Server, free_port};
 use redis::cluster_async::ClusterConnection;
 
@@ -19,6 +20,8 @@ use crate::{connect, connection, execute, tls, url};
 const KEY: &str = "a";
 /// The slot of this key is 3300.
 const KEY_OF_FIRST_SHARD: &str = "b";
+/// How a message names the shard of [`KEY`].
+const LAST_SHARD: &str = "(the shard with slots 10923-16383)";
 /// With the default latency limit, a test would assert the speed of the machine.
 const NO_LIMIT: Duration = Duration::MAX;
 
@@ -168,13 +171,12 @@ async fn one_dead_shard_degrades_the_services_connection_and_a_dead_cluster_is_u
 
     // The cluster has not noticed yet that a shard hangs or is gone.
     cluster.configure("cluster-node-timeout 600000").await;
-    let shard = format!("the shard of 127.0.0.1:{}", cluster.nodes[2].port);
     cluster.nodes[2].suspend();
-    reports(&check, Status::Degraded, &shard).await;
+    reports(&check, Status::Degraded, LAST_SHARD).await;
     cluster.nodes[2].resume();
     reports(&check, Status::Healthy, "redis responds").await;
     cluster.nodes[2].kill();
-    reports(&check, Status::Degraded, &shard).await;
+    reports(&check, Status::Degraded, LAST_SHARD).await;
 
     for node in &cluster.nodes[..2] {
         run(node, "CONFIG SET cluster-node-timeout 1000").await;
@@ -210,12 +212,91 @@ async fn the_services_connection_is_healthy_after_a_failover() {
 
     // The check now reads the state of the new primary.
     run(&cluster.nodes[3], "CONFIG SET maxmemory 1").await;
-    let shard = format!("evict (the shard of 127.0.0.1:{})", cluster.nodes[3].port);
-    reports(&check, Status::Degraded, &shard).await;
+    reports(&check, Status::Degraded, &format!("evict {LAST_SHARD}")).await;
     for node in &cluster.nodes[..2] {
         run(node, "CONFIG SET maxmemory 1").await;
     }
     reports(&check, Status::Unhealthy, "maxmemory").await;
+}
+
+#[tokio::test]
+async fn a_client_that_stays_on_a_frozen_primary_does_not_blame_the_successor() {
+    let mut cluster = Cluster::start(Vec::new).await;
+    cluster.add_replica(2, Vec::new()).await;
+    let check = RedisCheck::new(service_connection(&cluster).await);
+    reports(&check, Status::Healthy, "redis responds").await;
+
+    cluster.nodes[2].suspend();
+    wait_for(&cluster.nodes[3], "INFO replication", "role:master").await;
+    for node in &cluster.nodes[..2] {
+        wait_for(node, "CLUSTER INFO", "cluster_state:ok").await;
+    }
+    reports(&check, Status::Degraded, &format!("in time {LAST_SHARD}")).await;
+}
+
+/// A connection as the `app` user, who may use these keys.
+async fn restricted_connection(cluster: &Cluster, keys: &str) -> ClusterConnection {
+    for node in &cluster.nodes {
+        run(
+            node,
+            &format!("ACL SETUSER app reset on >right +@all {keys}"),
+        )
+        .await;
+    }
+    let client = cluster.client().username("app").password("right").build();
+    client.unwrap().get_async_connection().await.unwrap()
+}
+
+#[tokio::test]
+async fn a_user_without_the_key_is_told_once_that_shards_are_not_tested() {
+    let cluster = Cluster::start(Vec::new).await;
+    let log = Log::default();
+    let _capture = log.capture();
+    let run_healthy = async |check: &RedisCheck| {
+        let outcome = check.check(&CheckContext::for_test(WAIT_LIMIT)).await;
+        assert_eq!(outcome.status(), Status::Healthy, "{outcome:?}");
+        format!("{:?}", outcome.details()).contains("shards are not tested")
+    };
+    let assert_one_denial_each = async || {
+        for node in &cluster.nodes {
+            let errors: String = execute(&mut connection(node).await, "INFO errorstats").await;
+            assert!(errors.contains("NOPERM:count=1\r"), "{errors}");
+        }
+    };
+
+    let check = RedisCheck::new(restricted_connection(&cluster, "~app:*").await);
+    for _ in 0..3 {
+        assert!(run_healthy(&check).await);
+    }
+    assert_one_denial_each().await;
+    assert_eq!(log.lines_with("shards are not tested").len(), 1);
+
+    // The check notices the privilege after ten minutes.
+    restricted_connection(&cluster, "~app:* ~health:*").await;
+    assert!(run_healthy(&check).await);
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_mins(10)).await;
+    tokio::time::resume();
+    assert!(!run_healthy(&check).await);
+    assert_one_denial_each().await;
+    assert_eq!(log.lines_with("shards are not tested").len(), 1);
+}
+
+#[tokio::test]
+async fn the_privileges_of_the_guide_find_a_dead_shard() {
+    let mut cluster = Cluster::start(Vec::new).await;
+    cluster.configure("cluster-node-timeout 600000").await;
+    let rules = "-@all +ping +cluster|slots +exists ~health:*";
+    let check = RedisCheck::new(restricted_connection(&cluster, rules).await);
+    reports(&check, Status::Healthy, "redis responds").await;
+
+    cluster.nodes[2].kill();
+    for _ in 0..3 {
+        let outcome = check
+            .check(&CheckContext::for_test(Duration::from_millis(500)))
+            .await;
+        assert_ne!(outcome.status(), Status::Healthy, "{outcome:?}");
+    }
 }
 
 #[tokio::test]
