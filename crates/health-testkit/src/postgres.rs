@@ -26,15 +26,20 @@ static TEMPLATE: DataTemplate = DataTemplate::new();
 
 /// A server with the `service` database, and the `app` user without privileges.
 pub async fn start() -> Server {
-    start_with(None).await
+    start_with(None, None).await
+}
+
+/// Like [`start`], with this `max_connections` instead of 30.
+pub async fn start_with_connections(limit: u32) -> Server {
+    start_with(None, Some(limit)).await
 }
 
 /// Like [`start`], with TLS for clients that request it, and a Unix socket in its directory.
 pub async fn start_with_tls(identity: Identity) -> Server {
-    start_with(Some(identity)).await
+    start_with(Some(identity), None).await
 }
 
-async fn start_with(identity: Option<Identity>) -> Server {
+async fn start_with(identity: Option<Identity>, connections: Option<u32>) -> Server {
     let server = Server::start(move |directory, port| {
         let data = directory.join("data");
         if !data.exists() {
@@ -54,6 +59,9 @@ async fn start_with(identity: Option<Identity>) -> Server {
         }
 
         let mut command = serve(&data, port);
+        if let Some(limit) = connections {
+            command.args(["-c", &format!("max_connections={limit}")]);
+        }
         if let Some(identity) = &identity {
             for (option, name, pem) in [
                 ("ssl_cert_file", "server.crt", &identity.certificate),

@@ -37,9 +37,7 @@ use std::sync::Barrier;
 use std::thread;
 
 pub use self::cell::{Cell, ClientKind, Event, Load, Path, Profile, ServerKind};
-pub use self::client::{
-    Backend, Client, DedicatedCheck, Failure, POOL_SIZE, Setup, WithDedicatedCheck,
-};
+pub use self::client::{Backend, Client, DedicatedCheck, Failure, Setup, WithDedicatedCheck};
 pub use self::clock::Clock;
 pub use self::plan::assert_pairs_are_covered;
 use self::script::Start;

@@ -6,8 +6,8 @@ use health_mysql::MysqlCheck;
 use health_testkit::mysql::{self, address, admin, mariadb_or_mysql};
 use health_testkit::server::{PASSWORD, Server};
 use health_testkit::traffic::{
-    self, Backend, Cell, Client, ClientKind, DedicatedCheck, Event, Failure, POOL_SIZE, ServerKind,
-    Setup, Subject, WithDedicatedCheck,
+    self, Backend, Cell, Client, ClientKind, DedicatedCheck, Event, Failure, ServerKind, Setup,
+    Subject, WithDedicatedCheck,
 };
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Pool};
@@ -66,13 +66,15 @@ impl Backend for Mysql {
 
     async fn start(cell: Cell) -> Self {
         // So many servers would use up the kernel's slots for asynchronous I/O.
-        let server = mysql::start_with(1, &["--max-connections=50", "--innodb-use-native-aio=0"]);
+        let server = mysql::start_with(1, &["--innodb-use-native-aio=0"]);
         mysql::create_users(server.port).await;
         let mut backend = Self {
             admin: admin(server.port).await,
             server,
             replica: None,
         };
+        let limit = format!("SET GLOBAL max_connections = {}", cell.pool_size() + 40);
+        backend.run(&limit).await;
         backend.run("CREATE TABLE service.orders (item text)").await;
 
         if cell.event == Event::Failover {
@@ -131,7 +133,7 @@ impl Backend for Mysql {
 }
 
 impl DedicatedCheck for Mysql {
-    fn dedicated_check(port: u16) -> MysqlCheck {
+    fn dedicated_check(Setup { port, .. }: Setup) -> MysqlCheck {
         MysqlCheck::connect(&address("app", port)).unwrap()
     }
 }
@@ -146,9 +148,9 @@ impl Client for Sqlx {
     type Backend = Mysql;
     type Connection = PoolConnection<sqlx::MySql>;
 
-    async fn connect(Setup { port, clock, .. }: Setup) -> Self {
+    async fn connect(Setup { port, cell, clock }: Setup) -> Self {
         let options = MySqlPoolOptions::new()
-            .max_connections(POOL_SIZE)
+            .max_connections(cell.pool_size())
             .acquire_timeout(clock.seconds(30.0));
         Self(options.connect_lazy(&address("app", port)).unwrap())
     }
@@ -185,8 +187,9 @@ impl Client for MysqlAsync {
     type Backend = Mysql;
     type Connection = Conn;
 
-    async fn connect(Setup { port, .. }: Setup) -> Self {
-        let options = format!("pool_min={POOL_SIZE}&pool_max={POOL_SIZE}&prefer_socket=false");
+    async fn connect(Setup { port, cell, .. }: Setup) -> Self {
+        let size = cell.pool_size();
+        let options = format!("pool_min={size}&pool_max={size}&prefer_socket=false");
         Self(Pool::from_url(format!("{}?{options}", address("app", port))).unwrap())
     }
 

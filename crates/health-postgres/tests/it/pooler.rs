@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use health_core::{CheckExt, CheckState, CheckStatus};
-use health_postgres::PostgresCheck;
-use health_testkit::harness::{Monitored, WAIT_LIMIT};
+use health_postgres::{ConnectionSource, PostgresCheck};
+use health_testkit::harness::{Monitored, WAIT_LIMIT, pass};
 use health_testkit::postgres::{self, address, start_pooler};
 use health_testkit::server::Server;
 use health_testkit::warnings::rejected_logins_only_degrade;
 use sqlx::PgPool;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-use tokio_postgres::Client;
+use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 use crate::warnings::pools_survive;
 use crate::{connect, deadpool, run, sqlx, sqlx08, start_without_password};
@@ -23,9 +23,13 @@ use crate::{connect, deadpool, run, sqlx, sqlx08, start_without_password};
 const DISABLE: &str = "DISABLE service";
 const DISABLED: &str = "is disabled";
 
+async fn console(pooler: &Server) -> Client {
+    let address = format!("postgres://app@127.0.0.1:{}/pgbouncer", pooler.port);
+    postgres::open(&address).await.unwrap()
+}
+
 async fn command(pooler: &Server, command: &str) {
-    let console = format!("postgres://app@127.0.0.1:{}/pgbouncer", pooler.port);
-    run(&postgres::open(&console).await.unwrap(), command).await;
+    run(&console(pooler).await, command).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -189,6 +193,88 @@ async fn a_queue_only_degrades_until_the_progress_timeout() {
         until_all(&checks, CheckStatus::Healthy).await;
         join_all(checks.map(Monitored::stop)).await;
     }
+    postgres::end(server);
+}
+
+/// How many clients wait for a server, including those that have disconnected.
+async fn waiting_clients(console: &Client) -> usize {
+    let clients = console.simple_query("SHOW CLIENTS").await.unwrap();
+    let is_waiting = |client: &&SimpleQueryMessage| matches!(client, SimpleQueryMessage::Row(row) if row.get("state") == Some("waiting"));
+    clients.iter().filter(is_waiting).count()
+}
+
+/// The pools have room, so each run could send a query.
+#[tokio::test(flavor = "multi_thread")]
+async fn runs_do_not_fill_the_queue_with_abandoned_queries() {
+    let server = start_without_password().await;
+    let admin = postgres::client(server.port).await;
+    let pooler = start_pooler(&server);
+    let console = console(&pooler).await;
+    let [pools @ .., dedicated] = check_each_client(&pooler, HOUR);
+    dedicated.stop().await;
+    until_all(&pools, CheckStatus::Healthy).await;
+
+    let requests = lock_table(&server, &admin, &pooler).await;
+    until_all(&pools, CheckStatus::Degraded).await;
+    // By the end of this run, each pool's ping is in the queue.
+    join_all(pools.iter().map(Monitored::run_now)).await;
+    let before = waiting_clients(&console).await;
+    for _ in 0..2 {
+        for state in join_all(pools.iter().map(Monitored::run_now)).await {
+            assert_eq!(state.status(), CheckStatus::Degraded, "{state:?}");
+        }
+    }
+    assert_eq!(waiting_clients(&console).await, before);
+
+    run(&admin, "COMMIT").await;
+    requests.join_all().await;
+    until_all(&pools, CheckStatus::Healthy).await;
+    join_all(pools.map(Monitored::stop)).await;
+    postgres::end(server);
+}
+
+#[tokio::test]
+async fn a_query_for_the_role_waits_like_any_other_but_a_silent_pooler_is_an_outage() {
+    let server = start_without_password().await;
+    let admin = postgres::client(server.port).await;
+    let pooler = start_pooler(&server);
+    let address = address("app", pooler.port);
+    let read_write = format!("{address}?target_session_attrs=read-write");
+    let read_only = format!("{address}?target_session_attrs=read-only");
+    let two_hosts = address.replace("/service", &format!(",127.0.0.2:{}/service", pooler.port));
+    let configured = ConnectionSource::connect_with(read_write.parse().unwrap(), NoTls);
+    let checks = [
+        PostgresCheck::connect(&read_write).unwrap(),
+        PostgresCheck::new(configured.unwrap()),
+        PostgresCheck::connect(&two_hosts)
+            .unwrap()
+            .expect_writable(),
+    ];
+    let start = |check: PostgresCheck| Monitored::start(check.timeout(Duration::from_secs(2)));
+    let checks = checks.map(start);
+    until_all(&checks, CheckStatus::Healthy).await;
+
+    let mismatched = start(PostgresCheck::connect(&read_only).unwrap());
+    let is_refused = |state: &CheckState| state.reason().contains("read-only");
+    assert!(
+        !mismatched
+            .run_until("a refusal", is_refused)
+            .await
+            .is_healthy()
+    );
+    mismatched.stop().await;
+
+    let requests = lock_table(&server, &admin, &pooler).await;
+    for state in until_all(&checks, CheckStatus::Degraded).await {
+        assert!(state.reason().contains(QUEUED), "{state:?}");
+    }
+
+    drop(requests);
+    pooler.suspend();
+    // A login that is waiting for the role is given up after 10 s.
+    pass(Duration::from_secs(10)).await;
+    until_all(&checks, CheckStatus::Unhealthy).await;
+    join_all(checks.map(Monitored::stop)).await;
     postgres::end(server);
 }
 

@@ -6,7 +6,7 @@ use health_postgres::PostgresCheck;
 use health_testkit::postgres::{self, address, admin};
 use health_testkit::server::Server;
 use health_testkit::traffic::{
-    self, Backend, Cell, Client, ClientKind, DedicatedCheck, Event, Failure, POOL_SIZE, ServerKind,
+    self, Backend, Cell, Client, ClientKind, DedicatedCheck, Event, Failure, Path, ServerKind,
     Setup, Subject, WithDedicatedCheck,
 };
 use rustix::process::Signal;
@@ -14,7 +14,7 @@ use sqlx::pool::PoolConnection;
 use sqlx::postgres::{PgPool, PgPoolOptions};
 use sqlx::{AssertSqlSafe, Executor};
 
-use crate::{connect, deadpool, run};
+use crate::{deadpool, run};
 
 fn subjects() -> [Subject; 3] {
     [
@@ -77,7 +77,7 @@ impl Backend for Postgres {
     type Check = PostgresCheck;
 
     async fn start(cell: Cell) -> Self {
-        let server = postgres::start().await;
+        let server = postgres::start_with_connections(cell.pool_size() + 20).await;
         let admin = postgres::open(&address("postgres", server.port)).await;
         let admin = admin.unwrap();
         let create = "CREATE TABLE orders (item text); GRANT ALL ON orders TO app";
@@ -144,8 +144,25 @@ impl Backend for Postgres {
 }
 
 impl DedicatedCheck for Postgres {
-    fn dedicated_check(port: u16) -> PostgresCheck {
-        connect(port)
+    fn dedicated_check(setup: Setup) -> PostgresCheck {
+        let check = PostgresCheck::connect(&address_on_path(setup)).unwrap();
+        match setup.cell.path {
+            Path::TwoHostPgBouncer => check.expect_writable(),
+            _ => check,
+        }
+    }
+}
+
+/// The address for the clients of `tokio-postgres`.
+fn address_on_path(Setup { port, cell, .. }: Setup) -> String {
+    let address = address("app", port);
+    match cell.path {
+        Path::ReadWritePgBouncer => address + "?target_session_attrs=read-write",
+        // The second host refuses the connection.
+        Path::TwoHostPgBouncer => {
+            address.replace("/service", &format!(",127.0.0.2:{port}/service"))
+        }
+        _ => address,
     }
 }
 
@@ -165,9 +182,9 @@ impl Client for Sqlx {
     type Backend = Postgres;
     type Connection = PoolConnection<sqlx::Postgres>;
 
-    async fn connect(Setup { port, clock, .. }: Setup) -> Self {
+    async fn connect(Setup { port, cell, clock }: Setup) -> Self {
         let options = PgPoolOptions::new()
-            .max_connections(POOL_SIZE)
+            .max_connections(cell.pool_size())
             .acquire_timeout(clock.seconds(30.0));
         Self(options.connect_lazy(&address("app", port)).unwrap())
     }
@@ -204,7 +221,8 @@ impl Client for Deadpool {
     type Connection = deadpool_postgres::Object;
 
     async fn connect(setup: Setup) -> Self {
-        Self(deadpool(&address("app", setup.port), POOL_SIZE as usize))
+        let size = setup.cell.pool_size() as usize;
+        Self(deadpool(&address_on_path(setup), size))
     }
 
     fn check(&self) -> PostgresCheck {

@@ -162,3 +162,24 @@ async fn a_demoted_server_is_degraded_while_clients_write_to_it() {
     }
     assert_eq!(statuses(&checks).await, [Healthy; 3]);
 }
+
+#[tokio::test]
+async fn a_promoted_server_is_not_degraded_for_what_it_refused_as_a_replica() {
+    let primary = start(&[]);
+    let replica = start_replica(&primary);
+    becomes(
+        connect(&replica),
+        health_core::CheckStatus::Healthy,
+        "responds",
+    )
+    .await;
+    let checks = [connect(&replica)];
+    assert_eq!(statuses(&checks).await, [Healthy]);
+    assert_eq!(refusal(&replica, 1).await, "READONLY");
+    assert_eq!(statuses(&checks).await, [Degraded]);
+
+    // No run has seen this refusal before the promotion.
+    assert_eq!(refusal(&replica, 1).await, "READONLY");
+    run(&replica, "REPLICAOF NO ONE").await;
+    assert_eq!(statuses(&checks).await, [Healthy]);
+}

@@ -9,13 +9,14 @@ use deadpool_redis::{Pool, PoolError, Runtime};
 use health_redis::{DatabaseRole, RedisCheck};
 use health_testkit::server::{PASSWORD, Server};
 use health_testkit::traffic::{
-    self, Backend, Cell, Client, ClientKind, DedicatedCheck, Event, Failure, POOL_SIZE, Path,
-    ServerKind, Setup, Subject, WithDedicatedCheck,
+    self, Backend, Cell, Client, ClientKind, DedicatedCheck, Event, Failure, Path, ServerKind,
+    Setup, Subject, WithDedicatedCheck,
 };
 use redis::aio::{
     ConnectionLike, ConnectionManager, ConnectionManagerConfig, MultiplexedConnection,
 };
 use redis::{AsyncConnectionConfig, InfoDict, RedisError};
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use self::replicated::{ClusterClient, SentinelPool};
@@ -23,6 +24,7 @@ use crate::{command, connection, connection_to, execute};
 
 /// The client's default timeouts are shorter than a round trip of the slow path.
 const SLOW_TIMEOUT: Option<Duration> = Some(Duration::from_secs(5));
+const SLOW_LOGIN_TIMEOUT: Option<Duration> = Some(Duration::from_secs(10));
 const MIB: usize = 1 << 20;
 
 fn subjects() -> [Subject; 6] {
@@ -82,6 +84,8 @@ struct Admin {
     port: u16,
     /// A key that the server may store.
     key: &'static str,
+    /// Another client, which writes during the event.
+    writer: JoinSet<()>,
 }
 
 impl Admin {
@@ -90,6 +94,7 @@ impl Admin {
             connection: connection(server).await,
             port: server.port,
             key,
+            writer: JoinSet::new(),
         }
     }
 
@@ -105,19 +110,11 @@ impl Admin {
         self.run(&format!("CONFIG SET maxmemory {limit}")).await;
     }
 
-    async fn send_oversized_value(&self) {
-        let mut other = connection_to(self.port).await;
-        let mut set = redis::cmd("SET");
-        set.arg(self.key).arg(vec![0_u8; 12 * MIB]);
-        let error = set.exec_async(&mut other).await.unwrap_err();
-        assert_eq!(error.code(), Some("OOM"));
-    }
-
     /// Stores the data that `event` needs.
     async fn prepare(&mut self, event: Event) {
         let bytes = match event {
             Event::FullMemory | Event::FullVolatileMemory => 40 * MIB,
-            Event::OversizedValue => 90 * MIB,
+            Event::OversizedValue | Event::RetriedValue => 90 * MIB,
             _ => return,
         };
         self.run(&format!("SETRANGE {} {bytes} x", self.key)).await;
@@ -138,19 +135,58 @@ impl Admin {
             }
             Event::OversizedValue => {
                 self.leave_room(8 * MIB).await;
-                self.send_oversized_value().await;
+                send_oversized_value(self.port, self.key, 12 * MIB).await;
+            }
+            Event::RetriedValue => {
+                self.leave_room(3 * MIB).await;
+                self.writer.spawn(retry_large_value(self.port, self.key));
+            }
+            Event::SmallValues => {
+                self.leave_room(MIB / 16).await;
+                self.writer.spawn(write_small_values(self.port, self.key));
             }
             _ => {}
         }
     }
 
     async fn end(&mut self, event: Event) {
+        self.writer.shutdown().await;
         match event {
             Event::ChangedPassword => self.run(&format!("ACL SETUSER app >{PASSWORD}")).await,
             Event::ConnectionLimit | Event::Lockout => self.run("CONFIG SET maxclients 100").await,
-            Event::FullMemory | Event::FullVolatileMemory => self.leave_room(1_024 * MIB).await,
-            Event::OversizedValue => self.send_oversized_value().await,
+            Event::FullMemory | Event::FullVolatileMemory | Event::SmallValues => {
+                self.leave_room(1_024 * MIB).await
+            }
+            Event::OversizedValue => send_oversized_value(self.port, self.key, 12 * MIB).await,
             _ => {}
+        }
+    }
+}
+
+async fn send_oversized_value(port: u16, key: &str, bytes: usize) {
+    let mut other = connection_to(port).await;
+    let mut set = redis::cmd("SET");
+    set.arg(key).arg(vec![0_u8; bytes]);
+    let error = set.exec_async(&mut other).await.unwrap_err();
+    assert_eq!(error.code(), Some("OOM"));
+}
+
+/// Each run of a check finds a new refusal.
+async fn retry_large_value(port: u16, key: &str) {
+    loop {
+        send_oversized_value(port, key, 8_000_000).await;
+        sleep(Duration::from_millis(1_300)).await;
+    }
+}
+
+/// Writes to new keys in the slot of `key`, with a pause after each refusal.
+async fn write_small_values(port: u16, key: &str) {
+    let mut other = connection_to(port).await;
+    for number in 0..u64::MAX {
+        let mut set = redis::cmd("SET");
+        set.arg(format!("{{{key}}}:{number}")).arg(&[0_u8; 100]);
+        if set.exec_async(&mut other).await.is_err() {
+            sleep(Duration::from_millis(50)).await;
         }
     }
 }
@@ -212,7 +248,7 @@ impl Backend for Redis {
 }
 
 impl DedicatedCheck for Redis {
-    fn dedicated_check(port: u16) -> RedisCheck {
+    fn dedicated_check(Setup { port, .. }: Setup) -> RedisCheck {
         let check = RedisCheck::connect(&url(port)).unwrap();
         check.expect_role(DatabaseRole::Primary)
     }
@@ -305,8 +341,13 @@ impl Client for Deadpool {
                 .set_connection_timeout(SLOW_TIMEOUT)
                 .set_response_timeout(SLOW_TIMEOUT);
         }
+        if cell.path == Path::SlowLogin {
+            config = config
+                .set_connection_timeout(SLOW_LOGIN_TIMEOUT)
+                .set_response_timeout(SLOW_LOGIN_TIMEOUT);
+        }
         let manager = deadpool_redis::Manager::new_with_config(url(port), config).unwrap();
-        let pool = Pool::builder(manager).max_size(POOL_SIZE as usize);
+        let pool = Pool::builder(manager).max_size(cell.pool_size() as usize);
         Self(pool.runtime(Runtime::Tokio1).build().unwrap(), cell.event)
     }
 

@@ -2,6 +2,11 @@
 
 use std::fmt;
 
+use health_core::CheckStatus;
+
+/// The size of a pool, unless the load says otherwise.
+pub(super) const POOL_SIZE: u32 = 10;
+
 /// One value of each axis. Its name is such as `postgres/sqlx/PgBouncer/Busy/TableLock`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cell {
@@ -9,6 +14,16 @@ pub struct Cell {
     pub path: Path,
     pub load: Load,
     pub event: Event,
+}
+
+impl Cell {
+    /// The size of the service's pool.
+    pub fn pool_size(self) -> u32 {
+        match self.load {
+            Load::Quiet(size) => size,
+            _ => POOL_SIZE,
+        }
+    }
 }
 
 impl fmt::Display for Cell {
@@ -69,17 +84,41 @@ pub enum Path {
     PgBouncer,
     /// Each reply arrives 1.2 s late.
     Slow,
+
+    /// The first reply on each connection arrives 5 s late.
+    SlowLogin,
+    /// As `PgBouncer`, but five replicas share its 100 clients. At the end of the event, three more
+    /// must be able to fill their pools.
+    CrowdedPgBouncer,
+    /// As `PgBouncer`, with `target_session_attrs=read-write` in the address that the check uses.
+    ReadWritePgBouncer,
+    /// As `PgBouncer`, with a check that expects a writable server and has two hosts.
+    TwoHostPgBouncer,
 }
 
 impl Path {
     pub(super) const AXIS: [Self; 3] = [Self::Direct, Self::PgBouncer, Self::Slow];
 
+    /// By how many seconds each reply is late.
     pub(super) fn delay(self) -> f64 {
         if self == Self::Slow { 1.2 } else { 0.0 }
     }
 
+    /// By how many more seconds the first reply on a connection is late.
+    pub(super) fn login_delay(self) -> f64 {
+        if self == Self::SlowLogin { 5.0 } else { 0.0 }
+    }
+
+    pub(super) fn has_pooler(self) -> bool {
+        !matches!(self, Self::Direct | Self::Slow | Self::SlowLogin)
+    }
+
     pub(super) fn replicas(self) -> u32 {
-        if self == Self::PgBouncer { 3 } else { 1 }
+        match self {
+            Self::CrowdedPgBouncer => 5,
+            _ if self.has_pooler() => 3,
+            _ => 1,
+        }
     }
 }
 
@@ -96,10 +135,16 @@ pub enum Load {
     /// Four workers send requests back to back. A fifth starts with the event, so that the pool has
     /// room for more connections, but none to spare.
     Workers,
+    /// The service sends no requests, so only the check uses its pool, which has this size.
+    Quiet(u32),
 }
 
 impl Load {
     pub(super) const AXIS: [Self; 3] = [Self::Idle, Self::Busy, Self::Overloaded];
+
+    pub(super) fn is_quiet(self) -> bool {
+        matches!(self, Self::Quiet(_))
+    }
 
     pub(super) fn exceeds_capacity(self) -> bool {
         matches!(self, Self::Overloaded | Self::Flooded)
@@ -109,7 +154,7 @@ impl Load {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     None,
-    /// A migration locks the service's table for 45 s.
+    /// A migration locks the service's table for 45 s, or for 50 s behind a crowded pooler.
     TableLock,
     /// The server is suspended for 4 s.
     Freeze,
@@ -117,7 +162,7 @@ pub enum Event {
     ChangedPassword,
     /// The server refuses new logins for its limit of connections. Open connections keep working.
     ConnectionLimit,
-    /// The service's writes fill a server that does not evict.
+    /// The service's large values fill a server that does not evict. It stays below its limit.
     FullMemory,
     /// The server is killed, and restarted later.
     Kill,
@@ -140,6 +185,15 @@ pub enum Event {
     SilenceWithTimeouts,
     /// A second node starts on the same client.
     NewNode,
+    /// The pool has opened all its connections. They fall silent while they are idle, and new
+    /// logins work.
+    SilentFailover,
+    /// The network closes the open connections.
+    Disconnect,
+    /// The server is 97 % full, and another client keeps retrying a value of 8 MB.
+    RetriedValue,
+    /// Another client keeps a server that does not evict full of small values.
+    SmallValues,
 }
 
 impl Event {
@@ -166,7 +220,18 @@ impl Event {
                 | Self::Lockout
                 | Self::Silence
                 | Self::SilenceWithTimeouts
+                | Self::Disconnect
         )
+    }
+
+    /// The status that the check must have at the end of the event, although some requests may
+    /// still succeed.
+    pub(super) fn final_status(self) -> Option<CheckStatus> {
+        match self {
+            Self::RetriedValue => Some(CheckStatus::Degraded),
+            Self::SmallValues => Some(CheckStatus::Unhealthy),
+            _ => None,
+        }
     }
 
     /// Whether no request can succeed during the event. Some pools replace silent connections by

@@ -9,9 +9,6 @@ use super::cell::{Cell, ClientKind, Event, ServerKind};
 use super::clock::Clock;
 use crate::server::Server;
 
-/// The size of each pool.
-pub const POOL_SIZE: u32 = 10;
-
 /// The servers of one cell.
 pub trait Backend: Sized {
     const KIND: ServerKind;
@@ -52,7 +49,7 @@ pub trait Client: Clone + Send + Sync + 'static {
     type Backend: Backend;
     type Connection: Send + 'static;
 
-    /// Creates a client with default options. A pool has [`POOL_SIZE`] connections.
+    /// Creates a client with default options. A pool has the [size](Cell::pool_size) of the cell.
     async fn connect(setup: Setup) -> Self;
 
     /// Creates the check that the documents show for this client.
@@ -86,14 +83,14 @@ pub enum Failure {
 
 /// A kind of server whose check can connect by itself.
 pub trait DedicatedCheck: Backend {
-    fn dedicated_check(port: u16) -> Self::Check;
+    fn dedicated_check(setup: Setup) -> Self::Check;
 }
 
 /// A service that uses the pool `C`, and whose check has a dedicated connection.
 #[derive(Clone)]
 pub struct WithDedicatedCheck<C> {
     pool: C,
-    port: u16,
+    setup: Setup,
 }
 
 impl<C: Client<Backend: DedicatedCheck>> Client for WithDedicatedCheck<C> {
@@ -106,12 +103,12 @@ impl<C: Client<Backend: DedicatedCheck>> Client for WithDedicatedCheck<C> {
     async fn connect(setup: Setup) -> Self {
         Self {
             pool: C::connect(setup).await,
-            port: setup.port,
+            setup,
         }
     }
 
     fn check(&self) -> <C::Backend as Backend>::Check {
-        C::Backend::dedicated_check(self.port)
+        C::Backend::dedicated_check(self.setup)
     }
 
     async fn acquire(&self) -> Result<C::Connection, Failure> {

@@ -15,13 +15,21 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::server::free_port;
 
+/// How late the replies of the server arrive.
+#[derive(Clone, Copy)]
+pub(super) struct Delay {
+    pub(super) each: Duration,
+    /// Added to the first reply on a connection.
+    pub(super) first: Duration,
+}
+
 pub(super) struct Link {
     pub(super) port: u16,
-    delay: Duration,
+    delay: Delay,
     listener: JoinSet<()>,
     /// The group that new connections join.
     current: Arc<Mutex<Group>>,
@@ -44,7 +52,7 @@ impl Group {
 
 impl Link {
     /// Starts a link to the `upstream` port, whose replies arrive after `delay`.
-    pub(super) async fn start(upstream: u16, delay: Duration) -> Self {
+    pub(super) async fn start(upstream: u16, delay: Delay) -> Self {
         let mut link = Self {
             port: free_port(),
             delay,
@@ -89,7 +97,7 @@ impl Link {
     }
 }
 
-async fn accept(listener: TcpListener, current: Arc<Mutex<Group>>, upstream: u16, delay: Duration) {
+async fn accept(listener: TcpListener, current: Arc<Mutex<Group>>, upstream: u16, delay: Delay) {
     loop {
         let (mut client, _) = listener.accept().await.unwrap();
         let mut silence = lock(&current).receiver.clone();
@@ -105,7 +113,7 @@ async fn accept(listener: TcpListener, current: Arc<Mutex<Group>>, upstream: u16
     }
 }
 
-async fn forward(client: &mut TcpStream, upstream: u16, delay: Duration) -> io::Result<()> {
+async fn forward(client: &mut TcpStream, upstream: u16, delay: Delay) -> io::Result<()> {
     let mut server = TcpStream::connect((Ipv4Addr::LOCALHOST, upstream)).await?;
     // Otherwise Nagle's algorithm delays a message that arrived in two parts.
     client.set_nodelay(true)?;
@@ -119,16 +127,13 @@ async fn forward(client: &mut TcpStream, upstream: u16, delay: Duration) -> io::
     }
 }
 
-async fn copy_late(
-    mut from: ReadHalf<'_>,
-    mut to: WriteHalf<'_>,
-    delay: Duration,
-) -> io::Result<()> {
+async fn copy_late(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, delay: Delay) -> io::Result<()> {
+    sleep(delay.first).await;
     let (sender, mut in_transit) = mpsc::unbounded_channel();
     let read = async move {
         let mut buffer = vec![0; 16_384];
         while let Ok(length @ 1..) = from.read(&mut buffer).await {
-            let _ = sender.send((Instant::now() + delay, buffer[..length].to_vec()));
+            let _ = sender.send((Instant::now() + delay.each, buffer[..length].to_vec()));
         }
         Ok(())
     };

@@ -5,6 +5,8 @@
 
 use std::ops::Range;
 
+use health_core::CheckStatus;
+
 use super::client::Failure;
 
 /// Successes that are closer together than this mean that the service is working, even if requests
@@ -16,13 +18,15 @@ const STUCK_AFTER: f64 = 60.0;
 /// What was recorded for one node.
 #[derive(Clone, Debug)]
 pub(super) struct Timeline {
-    /// In the order of their ends.
+    /// In the order of their ends. A quiet service has none.
     pub(super) requests: Vec<Request>,
     /// From the start of the node.
     pub(super) samples: Vec<Sample>,
     pub(super) event: Range<f64>,
     /// Whether the server was out of order during the event.
     pub(super) is_outage: bool,
+    /// How many logins of other clients have failed at the end of the event.
+    pub(super) refused_logins: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +40,7 @@ pub(super) struct Request {
 pub(super) struct Sample {
     pub(super) time: f64,
     pub(super) is_ready: bool,
+    pub(super) status: CheckStatus,
     /// What the check says. It is only printed.
     pub(super) message: String,
 }
@@ -48,6 +53,8 @@ pub(super) struct Limits {
     pub(super) no_progress: f64,
     /// How soon a node is ready after its start, or after requests succeed again.
     pub(super) recovery: f64,
+    /// Whether a check that is degraded has noticed that all requests fail.
+    pub(super) degraded_suffices: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +62,8 @@ pub(super) enum Rule {
     /// While the server works, and requests succeed or only wait, the node stays ready. A pool that
     /// serves nothing for a minute is the exception.
     StaysReady,
-    /// When all requests fail, the node is unready within the documented time.
+    /// When all requests fail, the node is unready within the documented time, or degraded where
+    /// that suffices.
     BecomesUnready,
     /// The node is ready soon after requests succeed again.
     BecomesReady,
@@ -99,6 +107,14 @@ impl Gap {
 
 impl Timeline {
     pub(super) fn gaps(&self) -> Vec<Gap> {
+        if self.requests.is_empty() {
+            // A request of the quiet service could have succeeded except during an outage.
+            return Vec::from_iter(self.is_outage.then(|| Gap {
+                time: self.event.clone(),
+                failing_since: Some(self.event.start),
+            }));
+        }
+
         let first_sent = self.requests.iter().map(|each| each.sent).reduce(f64::min);
         let successes = self.requests.iter().filter(|each| each.result.is_ok());
         let mut bounds = vec![first_sent.unwrap_or(0.0)];
@@ -147,7 +163,8 @@ impl Timeline {
 
             let broken = if sample.is_ready {
                 let is_late = gaps.iter().any(|gap| gap.requires_unready(time, limits));
-                is_late.then_some(Rule::BecomesUnready)
+                let has_warned = limits.degraded_suffices && sample.status == CheckStatus::Degraded;
+                (is_late && !has_warned).then_some(Rule::BecomesUnready)
             } else if may_be_unready {
                 None
             } else if is_recovering {
@@ -180,6 +197,7 @@ mod tests {
         failure: 10.0,
         no_progress: 71.0,
         recovery: 10.0,
+        degraded_suffices: false,
     };
 
     /// What happens to the requests from second 20 on.
@@ -207,6 +225,7 @@ mod tests {
         let sample = |second| Sample {
             time: f64::from(second),
             is_ready: !unready.contains(&second),
+            status: CheckStatus::Healthy,
             message: format!("at {second}"),
         };
         Timeline {
@@ -214,6 +233,42 @@ mod tests {
             samples: (0..200).map(sample).collect(),
             event: 20.0..f64::from(until),
             is_outage: matches!(trouble, Trouble::Outage),
+            refused_logins: 0,
+        }
+    }
+
+    #[test]
+    fn a_degraded_check_counts_only_where_that_suffices() {
+        for (degraded_suffices, degraded, is_late) in [
+            (true, 30..65, false),
+            (true, 35..65, true),
+            (false, 30..65, true),
+        ] {
+            let mut timeline = timeline(Trouble::Errors, 65, &(0..0));
+            for sample in &mut timeline.samples[degraded] {
+                sample.status = CheckStatus::Degraded;
+            }
+            let limits = Limits {
+                degraded_suffices,
+                ..LIMITS
+            };
+            assert_eq!(!timeline.violations(limits).is_empty(), is_late);
+        }
+    }
+
+    #[test]
+    fn a_quiet_service_may_be_unready_only_for_an_outage() {
+        for (trouble, unready, expected) in [
+            (Trouble::Timeouts, 0..10, None),
+            (Trouble::Timeouts, 0..200, Some(BecomesReady)),
+            (Trouble::Timeouts, 22..30, Some(StaysReady)),
+            (Trouble::Outage, 22..30, None),
+            (Trouble::Outage, 22..200, Some(BecomesReady)),
+        ] {
+            let mut timeline = timeline(trouble, 21, &unready);
+            timeline.requests.clear();
+            let broken = timeline.violations(LIMITS).first().map(|first| first.rule);
+            assert_eq!(broken, expected, "{trouble:?}, unready in {unready:?}");
         }
     }
 

@@ -20,12 +20,22 @@ const SCALED: [(Load, Event); 7] = [
 
 /// The cells that the matrix has besides the pairs and [`SCALED`], for each client with which they
 /// make sense.
-const COMBINATIONS: [(Path, Load, Event); 12] = [
+const COMBINATIONS: [(Path, Load, Event); 21] = [
     // The pooler's queue looks the same whether its server is busy, dead or silent.
     (Path::PgBouncer, Load::Busy, Event::TableLock),
     (Path::PgBouncer, Load::Overloaded, Event::TableLock),
     (Path::PgBouncer, Load::Busy, Event::Kill),
     (Path::PgBouncer, Load::Busy, Event::BlackHole),
+    // The pooler counts each abandoned query as a client.
+    (Path::CrowdedPgBouncer, Load::Busy, Event::TableLock),
+    // The query for the server's role waits in the pooler, before the login is complete.
+    (Path::ReadWritePgBouncer, Load::Busy, Event::TableLock),
+    (Path::TwoHostPgBouncer, Load::Busy, Event::TableLock),
+    // Without requests, only the check replaces silent connections or completes a slow login.
+    (Path::Direct, Load::Quiet(20), Event::SilentFailover),
+    (Path::Direct, Load::Quiet(50), Event::SilentFailover),
+    (Path::SlowLogin, Load::Quiet(10), Event::None),
+    (Path::SlowLogin, Load::Quiet(10), Event::Disconnect),
     // A client that reconnects in vain looks like one whose login is slow.
     (Path::Direct, Load::Busy, Event::Kill),
     (Path::Slow, Load::Busy, Event::Failover),
@@ -33,6 +43,8 @@ const COMBINATIONS: [(Path, Load, Event); 12] = [
     (Path::Direct, Load::Busy, Event::FullMemory),
     (Path::Direct, Load::Busy, Event::FullVolatileMemory),
     (Path::Direct, Load::Busy, Event::OversizedValue),
+    (Path::Direct, Load::Busy, Event::RetriedValue),
+    (Path::Direct, Load::Busy, Event::SmallValues),
     // The pool has room for more connections, but cannot open them.
     (Path::Direct, Load::Workers, Event::ChangedPassword),
     // Under this load, a login on a busy machine outlasts the scaled timeout of a check.
@@ -42,24 +54,33 @@ const COMBINATIONS: [(Path, Load, Event); 12] = [
 
 /// Each rule excludes a pair of values.
 fn makes_sense(cell: Cell) -> bool {
-    let Profile { server, kind, .. } = cell.client;
+    let Profile { server, name, kind } = cell.client;
     let is_path_possible = match cell.path {
         Path::Direct => true,
         Path::Slow => !server.announces_addresses(),
+        Path::SlowLogin => !server.announces_addresses(),
         Path::PgBouncer => server == ServerKind::Postgres,
+        Path::CrowdedPgBouncer => server == ServerKind::Postgres && kind == ClientKind::Pool,
+        // sqlx has no such parameter.
+        Path::ReadWritePgBouncer => server == ServerKind::Postgres && name != "sqlx",
+        Path::TwoHostPgBouncer => server == ServerKind::Postgres && kind == ClientKind::Dedicated,
     };
     let is_load_possible = match cell.load {
         Load::Idle | Load::Busy => true,
         // Requests do not hold a multiplexed connection, so they cannot use it up.
         Load::Overloaded => kind != ClientKind::Multiplexed,
+        // A multiplexed connection is opened by the service, and not on demand.
+        Load::Quiet(_) => kind != ClientKind::Multiplexed,
         Load::Flooded | Load::Workers => kind == ClientKind::Pool,
     };
     let is_event_possible = match cell.event {
         Event::TableLock => matches!(server, ServerKind::Postgres | ServerKind::Mysql),
-        Event::FullMemory | Event::FullVolatileMemory | Event::OversizedValue => {
-            !matches!(server, ServerKind::Postgres | ServerKind::Mysql)
-        }
-        Event::Silence | Event::SilenceWithTimeouts => {
+        Event::FullMemory
+        | Event::FullVolatileMemory
+        | Event::OversizedValue
+        | Event::RetriedValue
+        | Event::SmallValues => !matches!(server, ServerKind::Postgres | ServerKind::Mysql),
+        Event::Silence | Event::SilenceWithTimeouts | Event::SilentFailover => {
             kind == ClientKind::Pool && !server.announces_addresses()
         }
         Event::Leak | Event::Lockout | Event::NewNode => kind == ClientKind::Pool,

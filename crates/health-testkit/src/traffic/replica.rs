@@ -9,8 +9,8 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval_at, timeout};
 
-use super::cell::{Cell, ClientKind, Event, Load, Path};
-use super::client::{Backend, Client, Failure, POOL_SIZE, Setup};
+use super::cell::{Cell, ClientKind, Event, Load, POOL_SIZE, Path};
+use super::client::{Backend, Client, Failure, Setup};
 use super::clock::Clock;
 use super::oracle::{Request, Sample, Timeline};
 
@@ -92,6 +92,7 @@ impl<C: Client> Replica<C> {
         let mut sources = JoinSet::new();
         match rate(self.setup.cell, load) {
             Some(rate) => _ = sources.spawn(self.clone().send_at(rate, load)),
+            None if load.is_quiet() => {}
             None => sources.extend((0..WORKERS).map(|_| self.clone().work())),
         }
         sources
@@ -177,12 +178,18 @@ impl<C: Client> Replica<C> {
         lock(&self.requests).iter().rev().any(is_served)
     }
 
-    pub(super) fn timeline(&self, node: &Node, event: Range<f64>) -> Timeline {
+    pub(super) fn timeline(
+        &self,
+        node: &Node,
+        event: Range<f64>,
+        refused_logins: usize,
+    ) -> Timeline {
         Timeline {
             requests: lock(&self.requests).clone(),
             samples: lock(&node.samples).clone(),
             event,
             is_outage: self.setup.cell.event.is_outage(),
+            refused_logins,
         }
     }
 }
@@ -193,10 +200,12 @@ impl Node {
     }
 
     fn sample(&self, time: f64) {
+        let check = &self.health.report().checks[0];
         let sample = Sample {
             time,
             is_ready: self.is_ready(),
-            message: self.health.report().checks[0].reason().into_owned(),
+            status: check.status(),
+            message: check.reason().into_owned(),
         };
         lock(&self.samples).push(sample);
     }
@@ -204,9 +213,10 @@ impl Node {
 
 /// How many requests a replica sends in a second. Workers have no fixed rate.
 fn rate(cell: Cell, load: Load) -> Option<f64> {
-    let connections = match cell.path {
-        Path::PgBouncer => f64::from(POOLER_SIZE) / f64::from(cell.path.replicas()),
-        Path::Direct | Path::Slow => f64::from(POOL_SIZE),
+    let connections = if cell.path.has_pooler() {
+        f64::from(POOLER_SIZE) / f64::from(cell.path.replicas())
+    } else {
+        f64::from(POOL_SIZE)
     };
     // A request needs one to three round trips, because a pool may test a connection before and
     // after its use.
@@ -220,6 +230,6 @@ fn rate(cell: Cell, load: Load) -> Option<f64> {
         Load::Busy => 0.5 * lowest_capacity,
         Load::Overloaded => 2.0 * highest_capacity,
         Load::Flooded => 5.0 * highest_capacity,
-        Load::Workers => return None,
+        Load::Workers | Load::Quiet(_) => return None,
     })
 }

@@ -10,10 +10,10 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 use super::cell::{Cell, Event, Load, Path, Profile};
-use super::client::{Backend, Client, POOL_SIZE, Setup};
+use super::client::{Backend, Client, Failure, Setup};
 use super::clock::Clock;
 use super::limits::limits;
-use super::link::Link;
+use super::link::{Delay, Link};
 use super::oracle::Timeline;
 use super::replica::{Node, Replica};
 use crate::server::Server;
@@ -67,12 +67,14 @@ async fn play<C: Client>(
         |load| -> Vec<_> { replicas.iter().map(|each| each.start_load(load)).collect() };
     let wait_until_served = async |since| {
         let is_served = || replicas.iter().all(|each| each.has_served_since(since));
-        clock.wait_for(PATIENCE, is_served).await;
+        if !cell.load.is_quiet() {
+            clock.wait_for(PATIENCE, is_served).await;
+        }
     };
     // The oracle reports a node that takes longer.
     let ready_limit = 3.0 * limits(cell, clock).recovery;
 
-    let first_requests = start_load(Load::Idle);
+    let first_requests = (!cell.load.is_quiet()).then(|| start_load(Load::Idle));
     wait_until_served(0.0).await;
     let mut nodes: Vec<_> = replicas.iter().map(Replica::start_node).collect();
     wait_until_ready(clock, &nodes, ready_limit).await;
@@ -84,9 +86,16 @@ async fn play<C: Client>(
     // An event in the service happens to its first replica.
     let first = &replicas[0];
     let mut taken = Vec::new();
-    if let Event::Leak | Event::Silence | Event::SilenceWithTimeouts = cell.event {
-        let connections = join_all((0..POOL_SIZE).map(|_| first.client.acquire())).await;
+    if let Event::Leak | Event::Silence | Event::SilenceWithTimeouts | Event::SilentFailover =
+        cell.event
+    {
+        let connections = fill_pool(&first.client, cell).await;
         taken.extend(connections.into_iter().map(Result::unwrap));
+    }
+    if cell.event == Event::SilentFailover {
+        taken.clear();
+        // A pool may test a connection before that is idle again.
+        clock.sleep(3.0).await;
     }
 
     let began = clock.seconds_since(origin);
@@ -106,6 +115,10 @@ async fn play<C: Client>(
     }
     clock.sleep(duration(cell, clock)).await;
 
+    let refused_logins = match cell.path {
+        Path::CrowdedPgBouncer => start_newcomers::<C>(setup).await,
+        _ => 0,
+    };
     drop(taken);
     environment.end(cell.event).await;
     let ended = clock.seconds_since(origin);
@@ -117,8 +130,20 @@ async fn play<C: Client>(
     }
 
     let owners = replicas.iter().cycle();
-    let timeline = |(replica, node): (&Replica<C>, _)| replica.timeline(node, began..ended);
+    let timeline =
+        |(replica, node): (&Replica<C>, _)| replica.timeline(node, began..ended, refused_logins);
     owners.zip(&nodes).map(timeline).collect()
+}
+
+async fn fill_pool<C: Client>(client: &C, cell: Cell) -> Vec<Result<C::Connection, Failure>> {
+    join_all((0..cell.pool_size()).map(|_| client.acquire())).await
+}
+
+/// Fills the pools of three more replicas at once, and returns how many of their logins fail.
+async fn start_newcomers<C: Client>(setup: Setup) -> usize {
+    let start = async |_| fill_pool(&C::connect(setup).await, setup.cell).await;
+    let logins = join_all((0..3).map(start)).await;
+    logins.iter().flatten().filter(|each| each.is_err()).count()
 }
 
 async fn wait_until_ready(clock: Clock, nodes: &[Node], limit: f64) {
@@ -140,13 +165,19 @@ fn warm_up(cell: Cell) -> f64 {
 /// For how many seconds the event lasts.
 pub(super) fn duration(cell: Cell, clock: Clock) -> f64 {
     match cell.event {
+        Event::Disconnect => 0.1,
         Event::Failover => 3.0,
         Event::Freeze => 4.0,
-        Event::OversizedValue => 20.0,
+        Event::OversizedValue | Event::RetriedValue => 20.0,
+        Event::TableLock if cell.path == Path::CrowdedPgBouncer => 50.0,
         Event::TableLock => 45.0,
         // This outlasts the progress timeout, and the minute after which a dedicated connection
         // logs in again.
-        Event::None | Event::ChangedPassword | Event::ConnectionLimit | Event::NewNode => 80.0,
+        Event::None
+        | Event::ChangedPassword
+        | Event::ConnectionLimit
+        | Event::NewNode
+        | Event::SilentFailover => 80.0,
         // The oracle requires nothing in the last 10 s of an outage.
         _ if clock == Clock::Scaled => limits(cell, clock).failure + 12.0,
         _ => limits(cell, clock).failure + 20.0,
@@ -173,14 +204,22 @@ impl<B: Backend> Environment<B> {
         };
         let affects_network = matches!(
             cell.event,
-            Event::BlackHole | Event::Failover | Event::Silence | Event::SilenceWithTimeouts
+            Event::BlackHole
+                | Event::Failover
+                | Event::Silence
+                | Event::SilenceWithTimeouts
+                | Event::SilentFailover
+                | Event::Disconnect
         );
-        let needs_link = affects_network || cell.path == Path::Slow;
+        let needs_link = affects_network || matches!(cell.path, Path::Slow | Path::SlowLogin);
         if needs_link && !B::KIND.announces_addresses() {
-            let delay = clock.seconds(cell.path.delay());
+            let delay = Delay {
+                each: clock.seconds(cell.path.delay()),
+                first: clock.seconds(cell.path.login_delay()),
+            };
             environment.link = Some(Link::start(environment.port(), delay).await);
         }
-        if cell.path == Path::PgBouncer {
+        if cell.path.has_pooler() {
             environment.pooler = Some(B::start_pooler(environment.port()).unwrap());
         }
         environment
@@ -200,7 +239,10 @@ impl<B: Backend> Environment<B> {
             match event {
                 Event::Kill | Event::Failover => link.refuse().await,
                 Event::BlackHole => link.silence_all(),
-                Event::Silence | Event::SilenceWithTimeouts => link.silence_open(),
+                Event::Silence
+                | Event::SilenceWithTimeouts
+                | Event::SilentFailover
+                | Event::Disconnect => link.silence_open(),
                 _ => {}
             }
         }

@@ -60,6 +60,7 @@ impl Verdict {
         }
 
         let problem = violations.first().map(|first| describe(first, timeline));
+        let problem = problem.or_else(|| problem_at_end(cell, timeline));
         if let Some(problem) = problem.or_else(|| flaw(cell, clock, timeline)) {
             parts.push(problem);
             parts.extend(stall(timeline));
@@ -145,6 +146,22 @@ fn describe(violation: &Violation, timeline: &Timeline) -> String {
     let end = violation.time.end - timeline.event.start;
     let message = &violation.message;
     format!("{problem}, from {start:.1} to {end:.1} s after the event began: \"{message}\"")
+}
+
+/// Describes what is wrong at the end of the event.
+fn problem_at_end(cell: Cell, timeline: &Timeline) -> Option<String> {
+    let refused = timeline.refused_logins;
+    if refused > 0 {
+        return Some(format!("{refused} logins of other clients have failed"));
+    }
+
+    let expected = cell.event.final_status()?;
+    let samples = &timeline.samples;
+    let last = samples
+        .iter()
+        .rfind(|each| each.time < timeline.event.end)?;
+    let (status, message) = (last.status, &last.message);
+    (status != expected).then(|| format!("{status:?} instead of {expected:?}: \"{message}\""))
 }
 
 /// Reports a pause in the samples. It means that the machine was too busy to run the cell.

@@ -10,7 +10,7 @@ use deadpool_redis::{PoolError, RedisConnectionInfo, Runtime};
 use health_redis::{DatabaseRole, RedisCheck};
 use health_testkit::server::{PASSWORD, Server};
 use health_testkit::traffic::{
-    Backend, Cell, Client, ClientKind, DedicatedCheck, Event, Failure, POOL_SIZE, ServerKind, Setup,
+    Backend, Cell, Client, ClientKind, DedicatedCheck, Event, Failure, ServerKind, Setup,
 };
 use redis::cluster_async::ClusterConnection;
 use redis::sentinel::SentinelClient;
@@ -138,7 +138,7 @@ fn login() -> SentinelNodeConnectionInfo {
 }
 
 impl DedicatedCheck for Sentinel {
-    fn dedicated_check(port: u16) -> RedisCheck {
+    fn dedicated_check(Setup { port, .. }: Setup) -> RedisCheck {
         let login = Some(login().into());
         let primary = SentinelServerType::Master.into();
         let client = SentinelClient::build(sentinels(port), SERVICE.to_owned(), login, primary);
@@ -160,7 +160,7 @@ impl Client for SentinelPool {
         let primary = SentinelServerType::Master;
         let manager =
             sentinel::Manager::new(sentinels(port), SERVICE.into(), Some(login()), primary);
-        let pool = Pool::builder(manager.unwrap()).max_size(POOL_SIZE as usize);
+        let pool = Pool::builder(manager.unwrap()).max_size(cell.pool_size() as usize);
         Self(pool.runtime(Runtime::Tokio1).build().unwrap(), cell.event)
     }
 
