@@ -157,7 +157,9 @@ impl DedicatedCheck for Postgres {
 fn address_on_path(Setup { port, cell, .. }: Setup) -> String {
     let address = address("app", port);
     match cell.path {
-        Path::ReadWritePgBouncer => address + "?target_session_attrs=read-write",
+        Path::ReadWritePgBouncer | Path::DeclaredPgBouncer => {
+            address + "?target_session_attrs=read-write"
+        }
         // The second host refuses the connection.
         Path::TwoHostPgBouncer => {
             address.replace("/service", &format!(",127.0.0.2:{port}/service"))
@@ -211,7 +213,7 @@ impl Client for Sqlx {
 }
 
 #[derive(Clone)]
-struct Deadpool(deadpool_postgres::Pool);
+struct Deadpool(deadpool_postgres::Pool, Path);
 
 impl Client for Deadpool {
     const NAME: &'static str = "deadpool";
@@ -222,11 +224,15 @@ impl Client for Deadpool {
 
     async fn connect(setup: Setup) -> Self {
         let size = setup.cell.pool_size() as usize;
-        Self(deadpool(&address_on_path(setup), size))
+        Self(deadpool(&address_on_path(setup), size), setup.cell.path)
     }
 
     fn check(&self) -> PostgresCheck {
-        PostgresCheck::new(self.0.clone())
+        let check = PostgresCheck::new(self.0.clone());
+        match self.1 {
+            Path::DeclaredPgBouncer => check.behind_pooler(),
+            _ => check,
+        }
     }
 
     async fn acquire(&self) -> Result<Self::Connection, Failure> {

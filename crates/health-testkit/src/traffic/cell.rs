@@ -92,6 +92,8 @@ pub enum Path {
     CrowdedPgBouncer,
     /// As `PgBouncer`, with `target_session_attrs=read-write` in the address that the check uses.
     ReadWritePgBouncer,
+    /// As `ReadWritePgBouncer`, with a check that is declared to be behind a pooler.
+    DeclaredPgBouncer,
     /// As `PgBouncer`, with a check that expects a writable server and has two hosts.
     TwoHostPgBouncer,
 }

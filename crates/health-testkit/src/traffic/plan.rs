@@ -20,7 +20,7 @@ const SCALED: [(Load, Event); 7] = [
 
 /// The cells that the matrix has besides the pairs and [`SCALED`], for each client with which they
 /// make sense.
-const COMBINATIONS: [(Path, Load, Event); 21] = [
+const COMBINATIONS: [(Path, Load, Event); 22] = [
     // The pooler's queue looks the same whether its server is busy, dead or silent.
     (Path::PgBouncer, Load::Busy, Event::TableLock),
     (Path::PgBouncer, Load::Overloaded, Event::TableLock),
@@ -30,6 +30,7 @@ const COMBINATIONS: [(Path, Load, Event); 21] = [
     (Path::CrowdedPgBouncer, Load::Busy, Event::TableLock),
     // The query for the server's role waits in the pooler, before the login is complete.
     (Path::ReadWritePgBouncer, Load::Busy, Event::TableLock),
+    (Path::DeclaredPgBouncer, Load::Busy, Event::TableLock),
     (Path::TwoHostPgBouncer, Load::Busy, Event::TableLock),
     // Without requests, only the check replaces silent connections or completes a slow login.
     (Path::Direct, Load::Quiet(20), Event::SilentFailover),
@@ -63,6 +64,7 @@ fn makes_sense(cell: Cell) -> bool {
         Path::CrowdedPgBouncer => server == ServerKind::Postgres && kind == ClientKind::Pool,
         // sqlx has no such parameter.
         Path::ReadWritePgBouncer => server == ServerKind::Postgres && name != "sqlx",
+        Path::DeclaredPgBouncer => server == ServerKind::Postgres && name == "deadpool",
         Path::TwoHostPgBouncer => server == ServerKind::Postgres && kind == ClientKind::Dedicated,
     };
     let is_load_possible = match cell.load {
