@@ -32,6 +32,7 @@ enum Retry {
 }
 
 impl ErrorKind {
+    #[allow(clippy::match_same_arms, reason = "each row has its own reason")]
     fn meaning(&self) -> (Connection, AtLogin, Retry) {
         use AtLogin::{Limit, Outage, Rejection, Unknown};
         use Connection::{Closed, Kept};
@@ -47,7 +48,10 @@ impl ErrorKind {
             | Self::NoTable
             | Self::InTransaction
             | Self::Unsupported => (Kept, Rejection, Soon),
-            Self::TooManyConnections => (Closed, Limit, Soon),
+            // The lookup may have failed instead of the server, and open connections need none.
+            Self::LookupFailed => (Kept, Rejection, Soon),
+            // At `maxclients`, Redis closes a new connection, and its client drops the reason.
+            Self::TooManyConnections | Self::LoginClosed => (Closed, Limit, Soon),
             Self::NoDatabase => (Kept, Outage, Pointless),
             Self::Refused | Self::NotReady => (Closed, Outage, Soon),
             Self::Unreachable
@@ -124,6 +128,8 @@ mod tests {
             (ErrorKind::Permission, true, false),
             (ErrorKind::DatabaseDenied, true, false),
             (ErrorKind::TooManyConnections, true, true),
+            (ErrorKind::LoginClosed, true, true),
+            (ErrorKind::LookupFailed, true, false),
             (ErrorKind::Code("XX000".into()), true, false),
             (ErrorKind::NotReady, false, false),
             (ErrorKind::NoDatabase, false, false),

@@ -56,15 +56,14 @@ pub(crate) fn multiplexed_error(error: RedisError) -> ServerError {
 }
 
 /// Converts the error of a lookup through sentinels. The client does not say whether a sentinel or
-/// the server has failed, and connections that are open need no sentinel. So the error counts as a
-/// rejected login with an unknown code, which is an outage unless an open connection responds.
+/// the server has failed.
 #[cfg(feature = "sentinel")]
 pub(crate) fn lookup_error(error: ServerError) -> ServerError {
     use ErrorKind::{Other, Refused, TimedOut, Unreachable};
 
     match error {
         error if matches!(error.kind(), Refused | Unreachable | TimedOut(_) | Other) => error
-            .with_kind(ErrorKind::Code("SENTINEL".to_owned()))
+            .with_kind(ErrorKind::LookupFailed)
             .described_as("cannot be found through its sentinels"),
         error => error,
     }
@@ -114,21 +113,10 @@ pub(crate) fn pool_error(
 #[cfg(feature = "deadpool")]
 pub(crate) fn pool_login_error(error: ServerError) -> ServerError {
     match error {
-        error if *error.kind() == ErrorKind::Ended => extra_login_error(error).described_as(
-            "closes new connections: it is at maxclients, or it is down behind a proxy",
-        ),
-        error => error,
-    }
-}
-
-/// Converts the error of a new connection to a server to which other connections are open.
-pub(crate) fn extra_login_error(error: ServerError) -> ServerError {
-    match error {
-        // A server at `maxclients` says so and closes the connection. The client reports only the
-        // closing.
-        error if *error.kind() == ErrorKind::Ended => {
-            ServerError::new(ErrorKind::TooManyConnections)
-        }
+        error if *error.kind() == ErrorKind::Ended => ServerError::new(ErrorKind::LoginClosed)
+            .described_as(
+                "closes new connections: it is at maxclients, or it is down behind a proxy",
+            ),
         error => error,
     }
 }

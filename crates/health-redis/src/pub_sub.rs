@@ -8,7 +8,7 @@ use futures_util::StreamExt;
 use health_checks::InvalidSettings;
 use health_checks::distributed::{Messages, PubSub};
 use health_checks::tls::Tls;
-use health_connection::{RejectedLogins, ServerError};
+use health_connection::{ErrorKind, RejectedLogins, ServerError};
 use health_core::BoxError;
 use redis::Client;
 use redis::aio::PubSubStream;
@@ -16,7 +16,7 @@ use redis::aio::PubSubStream;
 use crate::adapter::{is_responsive, judge};
 use crate::connection::ConnectionSource;
 use crate::connector::Connector;
-use crate::error::{adapter_error, extra_login_error, server_error};
+use crate::error::{adapter_error, server_error};
 
 /// An adapter that lets a `PubSubCheck` from `health-checks` send a message through a Redis
 /// channel.
@@ -89,9 +89,10 @@ impl fmt::Debug for RedisPubSub {
 impl PubSub for RedisPubSub {
     async fn subscribe(&self, topic: &str) -> Result<Box<dyn Messages>, BoxError> {
         let mut subscription = self.open_subscription(topic).await;
-        // Behind a proxy, a dead server closes a new connection just as a full one does.
-        if subscription.is_err() && is_responsive(&self.publisher).await {
-            subscription = subscription.map_err(extra_login_error);
+        // A server at `maxclients` closes a new connection, and so does a proxy with a dead server.
+        let is_closed = matches!(&subscription, Err(error) if *error.kind() == ErrorKind::Ended);
+        if is_closed && is_responsive(&self.publisher).await {
+            subscription = Err(ServerError::new(ErrorKind::TooManyConnections));
         }
         let subscription = judge(subscription, &self.publisher, &self.rejections).await?;
         Ok(Box::new(subscription))
