@@ -16,11 +16,6 @@ use crate::error::{pool_error, pool_login_error, server_error};
 pub(crate) trait CommandPool: Pool {
     /// Waits for a connection.
     async fn lease(&self) -> Result<Lease, ServerError>;
-
-    /// Whether the pool has connections, and all are in use.
-    fn is_exhausted(&self) -> bool {
-        self.has_connections() && !self.has_idle_connection()
-    }
 }
 
 /// A connection that returns to its pool when it is dropped.
