@@ -16,6 +16,8 @@ use redis::aio::{
     ConnectionLike, ConnectionManager, ConnectionManagerConfig, MultiplexedConnection,
 };
 use redis::{AsyncConnectionConfig, InfoDict, RedisError};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -110,6 +112,14 @@ impl Admin {
         self.run(&format!("CONFIG SET maxmemory {limit}")).await;
     }
 
+    async fn send_oversized_value(&self) {
+        let mut other = connection_to(self.port).await;
+        let mut set = redis::cmd("SET");
+        set.arg(self.key).arg(vec![0_u8; 12 * MIB]);
+        let error = set.exec_async(&mut other).await.unwrap_err();
+        assert_eq!(error.code(), Some("OOM"));
+    }
+
     /// Stores the data that `event` needs.
     async fn prepare(&mut self, event: Event) {
         let bytes = match event {
@@ -135,7 +145,7 @@ impl Admin {
             }
             Event::OversizedValue => {
                 self.leave_room(8 * MIB).await;
-                send_oversized_value(self.port, self.key, 12 * MIB).await;
+                self.send_oversized_value().await;
             }
             Event::RetriedValue => {
                 self.leave_room(3 * MIB).await;
@@ -157,24 +167,26 @@ impl Admin {
             Event::FullMemory | Event::FullVolatileMemory | Event::SmallValues => {
                 self.leave_room(1_024 * MIB).await
             }
-            Event::OversizedValue => send_oversized_value(self.port, self.key, 12 * MIB).await,
+            Event::OversizedValue => self.send_oversized_value().await,
             _ => {}
         }
     }
 }
 
-async fn send_oversized_value(port: u16, key: &str, bytes: usize) {
-    let mut other = connection_to(port).await;
-    let mut set = redis::cmd("SET");
-    set.arg(key).arg(vec![0_u8; bytes]);
-    let error = set.exec_async(&mut other).await.unwrap_err();
-    assert_eq!(error.code(), Some("OOM"));
-}
-
 /// Each run of a check finds a new refusal.
+///
+/// The server is over its limit while the value arrives. A debug build of the client would take so
+/// long for it that the service's writes fail too, so this uses a plain socket.
 async fn retry_large_value(port: u16, key: &str) {
+    let mut set = format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n$8000000\r\n", key.len());
+    set += &"x".repeat(8_000_000);
+    set += "\r\n";
     loop {
-        send_oversized_value(port, key, 8_000_000).await;
+        let mut other = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+        other.write_all(set.as_bytes()).await.unwrap();
+        // The check's status shows whether this is a refusal.
+        other.read_u8().await.unwrap();
+        drop(other);
         sleep(Duration::from_millis(1_300)).await;
     }
 }

@@ -58,8 +58,7 @@ fn makes_sense(cell: Cell) -> bool {
     let Profile { server, name, kind } = cell.client;
     let is_path_possible = match cell.path {
         Path::Direct => true,
-        Path::Slow => !server.announces_addresses(),
-        Path::SlowLogin => !server.announces_addresses(),
+        Path::Slow | Path::SlowLogin => !server.announces_addresses(),
         Path::PgBouncer => server == ServerKind::Postgres,
         Path::CrowdedPgBouncer => server == ServerKind::Postgres && kind == ClientKind::Pool,
         // sqlx has no such parameter.
@@ -71,9 +70,7 @@ fn makes_sense(cell: Cell) -> bool {
         Load::Idle | Load::Busy => true,
         // Requests do not hold a multiplexed connection, so they cannot use it up.
         Load::Overloaded => kind != ClientKind::Multiplexed,
-        // A multiplexed connection is opened by the service, and not on demand.
-        Load::Quiet(_) => kind != ClientKind::Multiplexed,
-        Load::Flooded | Load::Workers => kind == ClientKind::Pool,
+        Load::Flooded | Load::Workers | Load::Quiet(_) => kind == ClientKind::Pool,
     };
     let is_event_possible = match cell.event {
         Event::TableLock => matches!(server, ServerKind::Postgres | ServerKind::Mysql),
