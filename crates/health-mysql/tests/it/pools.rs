@@ -154,8 +154,7 @@ pub(super) async fn suspended(server: &Server) {
     let address = address("app", server.port);
     let pool = pool(&address, 1);
     let check = watch(MysqlCheck::new(pool.clone()));
-    // `mysql_async` does not report whether it is connecting.
-    unanswered(server, &check, EXHAUSTED).await;
+    unanswered(server, &check).await;
     server.resume();
     check.run_until("recovery", CheckState::is_healthy).await;
     let mut connection = pool.get_conn().await.unwrap();
@@ -165,9 +164,13 @@ pub(super) async fn suspended(server: &Server) {
 
     let sqlx = sqlx(&address, 1);
     let check = watch(MysqlCheck::new(sqlx.clone()));
-    unanswered(server, &check, "did not accept the connection in time").await;
-    assert_eq!(sqlx.size(), 0);
+    // The pool's size would include the login of a ping.
+    let id =
+        || ::sqlx::query_scalar::<_, String>("SELECT CONCAT(CONNECTION_ID())").fetch_one(&sqlx);
+    let first = id().await.unwrap();
+    unanswered(server, &check).await;
     server.resume();
+    assert_ne!(id().await.unwrap(), first);
     let two: i32 = ::sqlx::query_scalar("SELECT 2")
         .fetch_one(&sqlx)
         .await
@@ -177,9 +180,11 @@ pub(super) async fn suspended(server: &Server) {
     check.stop().await;
 }
 
-/// Suspends the server during a query, and until the next run reports `words`.
-async fn unanswered(server: &Server, check: &Monitored, words: &str) {
-    suspend_until_timeout(server, check, "did not respond to the query in time").await;
+/// Suspends the server during a query, and until the next run has found the pool empty.
+async fn unanswered(server: &Server, check: &Monitored) {
+    // At first that is the login outside of the pool, and then the pool's own.
+    let words = "did not accept the connection in time";
+    suspend_until_timeout(server, check, words).await;
     let state = check
         .run_until(words, |state| failed_with(state, words))
         .await;

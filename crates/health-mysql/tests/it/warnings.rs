@@ -22,7 +22,7 @@ use health_testkit::warnings::{
     rejected_logins_only_degrade, take_all, works_while_logins_are_rejected,
 };
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Opts, Row};
+use mysql_async::{Conn, Opts, OptsBuilder, Row};
 
 use crate::check::{connect, pool, sqlx};
 use crate::lag::run;
@@ -120,6 +120,8 @@ async fn a_pool_that_can_grow_survives_a_revoked_grant_but_not_a_dropped_databas
     };
     pools_degrade_only_while_they_respond(checks(), revoke, &take, "Access denied").await;
 
+    // Only a user with the grant learns from a login that the database is gone.
+    execute(port, "GRANT ALL ON service.* TO app").await;
     execute(port, "DROP DATABASE service").await;
     for check in checks() {
         let check = Monitored::start(check.interval(Duration::from_hours(1)).thresholds(1, 1));
@@ -130,7 +132,7 @@ async fn a_pool_that_can_grow_survives_a_revoked_grant_but_not_a_dropped_databas
             let connections = take().await;
             let state = check.run_now().await;
             drop(connections);
-            if state.status() == CheckStatus::Unhealthy && failed_with(&state, "no such database") {
+            if state.status() == CheckStatus::Unhealthy && failed_with(&state, "Unknown database") {
                 break;
             }
             assert!(begin.elapsed() < WAIT_LIMIT, "{state:?}");
@@ -149,39 +151,33 @@ async fn the_search_for_the_database_neither_begins_nor_ends_a_transaction() {
     let mut admin = mysql::admin(port).await;
     run(&mut admin, "CREATE TABLE service.orders (id INT)").await;
 
-    for (session, is_in_transaction) in [
-        ("SET autocommit = 0", false),
-        ("SET autocommit = 0; INSERT INTO orders VALUES (1)", true),
+    for (session, transactions) in [
+        ("SET autocommit = 0", 0),
+        ("SET autocommit = 0; INSERT INTO orders VALUES (1)", 1),
     ] {
         run(&mut admin, "GRANT ALL ON service.* TO app").await;
-        let pool = sqlx(&address("app", port), 2);
-        let mut connection = pool.acquire().await.unwrap();
-        let start = sqlx::raw_sql(session);
-        start.execute(&mut *connection).await.unwrap();
+        let opts = Opts::from_url(&(address("app", port) + "?prefer_socket=false")).unwrap();
+        let opts = Opts::from(OptsBuilder::from_opts(opts).init(vec![session]));
+        let check = Monitored::start(MysqlCheck::new(opts).interval(Duration::from_hours(1)));
+        check.run_until("a response", CheckState::is_healthy).await;
         run(&mut admin, "REVOKE ALL ON service.* FROM app").await;
+
         let before = searches(&mut admin).await;
-
-        let check = MysqlCheck::new(pool.clone()).interval(Duration::from_hours(1));
-        let check = Monitored::start(check);
-        let is_rejected = |state: &CheckState| state.message().contains("Access denied");
-        check.run_until("a rejected login", is_rejected).await;
-        drop(connection);
-
         let begin = Instant::now();
-        while searches(&mut admin).await == before || pool.num_idle() == 0 {
-            assert!(begin.elapsed() < WAIT_LIMIT, "no ping was sent");
-            tokio::time::sleep(Duration::from_millis(10)).await;
+        while searches(&mut admin).await == before {
+            assert!(begin.elapsed() < WAIT_LIMIT, "no search was sent");
+            check.run_after_a_minute().await;
         }
-        check.stop().await;
 
-        let mut connection = pool.acquire().await.unwrap();
-        // This fails in a transaction.
-        let set = sqlx::raw_sql("SET TRANSACTION READ WRITE").execute(&mut *connection);
-        assert_eq!(set.await.is_err(), is_in_transaction, "{session}");
-        let orders = sqlx::raw_sql("SELECT * FROM orders").fetch_all(&mut *connection);
-        assert_eq!(orders.await.unwrap().len(), usize::from(is_in_transaction));
-        drop(connection);
-        pool.close().await;
+        // The server refreshes this table only after 100 ms without a reader.
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        let open = admin.query_first(
+            "SELECT count(*) FROM information_schema.innodb_trx WHERE trx_mysql_thread_id > 0",
+        );
+        assert_eq!(open.await.unwrap(), Some(transactions), "{session}");
+        let committed = admin.query_first("SELECT count(*) FROM service.orders");
+        assert_eq!(committed.await.unwrap(), Some(0), "{session}");
+        check.stop().await;
     }
     mysql::end(server);
 }

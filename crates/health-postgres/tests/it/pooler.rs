@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use health_core::{CheckExt, CheckState, CheckStatus};
 use health_postgres::{ConnectionSource, PostgresCheck};
 use health_testkit::harness::{Monitored, WAIT_LIMIT, pass};
+use health_testkit::outage::full_pools_survive_rejected_logins;
 use health_testkit::postgres::{self, address, start_pooler};
 use health_testkit::server::Server;
 use health_testkit::warnings::rejected_logins_only_degrade;
@@ -33,11 +34,17 @@ async fn command(pooler: &Server, command: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unknown_error_only_degrades_full_pools_that_respond() {
+async fn an_unknown_error_only_degrades_pools_that_respond() {
     let server = start_without_password().await;
     let pooler = start_pooler(&server);
 
-    pools_survive(pooler.port, 1, command(&pooler, DISABLE), DISABLED).await;
+    pools_survive(pooler.port, 5, command(&pooler, DISABLE), DISABLED).await;
+
+    command(&pooler, "ENABLE service").await;
+    let full = deadpool(&address("app", pooler.port), 1);
+    let checks = [PostgresCheck::new(full.clone()).into()];
+    let fill = async { full.get().await.unwrap() };
+    full_pools_survive_rejected_logins(checks, fill, command(&pooler, DISABLE), DISABLED).await;
 
     postgres::end(server);
 }
@@ -56,6 +63,25 @@ async fn an_unknown_error_only_degrades_a_dedicated_connection() {
     .await;
 
     postgres::end(server);
+}
+
+/// Sends requests as a service would. The pooler queues the first one after an outage, and reports
+/// the outage only to later ones.
+async fn until_outage_is_reported(address: &str) {
+    let request = async || {
+        postgres::open(address)
+            .await?
+            .batch_execute("SELECT 1")
+            .await
+    };
+    loop {
+        if let Ok(Err(error)) = timeout(Duration::from_millis(200), request()).await
+            && let Some(error) = error.as_db_error()
+            && error.message().contains("server login has been failing")
+        {
+            return;
+        }
+    }
 }
 
 /// Asserts that the first run after `outage` fails, on full pools that have just responded.
@@ -77,6 +103,9 @@ async fn full_pools_fail_at_once(pooler: &Server, outage: impl Future<Output = (
 
     let _taken = (deadpool.get().await.unwrap(), sqlx.acquire().await.unwrap());
     outage.await;
+    timeout(WAIT_LIMIT, until_outage_is_reported(&address))
+        .await
+        .unwrap();
     for state in join_all(checks.iter().map(Monitored::run_now)).await {
         assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
     }

@@ -84,7 +84,7 @@ async fn an_oversized_value_only_degrades_a_server_that_has_room() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_full_of_large_values_is_not_healthy() {
+async fn a_server_that_refuses_large_values_is_only_degraded_until_it_is_over_its_limit() {
     for policy in ["volatile-lru", "noeviction"] {
         let server = start(&[]);
         run(&server, &format!("CONFIG SET maxmemory-policy {policy}")).await;
@@ -97,19 +97,24 @@ async fn a_server_that_is_full_of_large_values_is_not_healthy() {
             run(&server, "SET session x EX 3600").await;
         };
 
-        for expected in [[Degraded, Degraded], [Degraded, Unhealthy]] {
+        for _ in 0..3 {
             refuse_a_value().await;
-            assert_eq!(statuses(&checks).await, expected, "{policy}");
+            assert_eq!(statuses(&checks).await, [Degraded, Degraded], "{policy}");
         }
-        assert!(message(&checks[0]).await.contains("maxmemory"));
+        assert!(message(&checks[1]).await.contains("OOM"));
 
         // From now on the service writes less often than the checks run.
         for _ in 0..2 {
             pass(Duration::from_secs(40)).await;
-            assert_eq!(statuses(&checks).await, [Degraded, Unhealthy], "{policy}");
+            assert_eq!(statuses(&checks).await, [Degraded, Degraded], "{policy}");
             refuse_a_value().await;
-            assert_eq!(statuses(&checks).await, [Degraded, Unhealthy], "{policy}");
+            assert_eq!(statuses(&checks).await, [Degraded, Degraded], "{policy}");
         }
+
+        // The server is over its limit, and no key expires.
+        run(&server, "DEL session").await;
+        run(&server, "CONFIG SET maxmemory 10mb").await;
+        assert_eq!(statuses(&checks).await, [Degraded, Unhealthy], "{policy}");
 
         run(&server, "FLUSHALL SYNC").await;
         assert_eq!(statuses(&checks).await, [Degraded, Degraded], "{policy}");
