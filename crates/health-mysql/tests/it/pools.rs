@@ -168,9 +168,14 @@ pub(super) async fn suspended(server: &Server) {
     let id =
         || ::sqlx::query_scalar::<_, String>("SELECT CONCAT(CONNECTION_ID())").fetch_one(&sqlx);
     let first = id().await.unwrap();
-    unanswered(server, &check).await;
-    server.resume();
-    assert_ne!(id().await.unwrap(), first);
+    // A run that begins while the pool still tests the connection sends no query on it.
+    let replaced = async {
+        while id().await.unwrap() == first {
+            unanswered(server, &check).await;
+            server.resume();
+        }
+    };
+    tokio::time::timeout(WAIT_LIMIT, replaced).await.unwrap();
     let two: i32 = ::sqlx::query_scalar("SELECT 2")
         .fetch_one(&sqlx)
         .await

@@ -9,7 +9,7 @@ use std::{io, thread};
 use health_core::{CheckExt, CheckState, CheckStatus, Registration};
 use health_mysql::lag::MysqlReplica;
 use health_mysql::{ConnectionSource, MysqlCheck};
-use health_testkit::assertions::{assert_failed_with, failed_with};
+use health_testkit::assertions::assert_failed_with;
 use health_testkit::authority::Authority;
 use health_testkit::harness::{Monitored, WAIT_LIMIT};
 use health_testkit::lag::as_check;
@@ -122,22 +122,19 @@ async fn a_pool_that_can_grow_survives_a_revoked_grant_but_not_a_dropped_databas
 
     // Only a user with the grant learns from a login that the database is gone.
     execute(port, "GRANT ALL ON service.* TO app").await;
+    let checks = checks()
+        .map(|check| Monitored::start(check.interval(Duration::from_hours(1)).thresholds(1, 1)));
+    for check in &checks {
+        check.run_until("a response", CheckState::is_healthy).await;
+    }
+
+    // The checks have just had a response, so only the missing database can fail the next run.
+    let _connections = take().await;
     execute(port, "DROP DATABASE service").await;
-    for check in checks() {
-        let check = Monitored::start(check.interval(Duration::from_hours(1)).thresholds(1, 1));
-        let begin = Instant::now();
-        // Each round begins with a response, so only the missing database can fail the next run.
-        loop {
-            check.run_until("a response", CheckState::is_healthy).await;
-            let connections = take().await;
-            let state = check.run_now().await;
-            drop(connections);
-            if state.status() == CheckStatus::Unhealthy && failed_with(&state, "Unknown database") {
-                break;
-            }
-            assert!(begin.elapsed() < WAIT_LIMIT, "{state:?}");
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
+    for check in checks {
+        let state = check.run_now().await;
+        assert_failed_with(&state, "Unknown database");
+        assert_eq!(state.status(), CheckStatus::Unhealthy);
         check.stop().await;
     }
 
