@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::heartbeats::read_members;
 use crate::availability::restart::{RestartRequest, RestartWait, Restarts};
-use crate::membership::member::{Fitness, Member, is_critical};
+use crate::membership::member::{Fitness, Member, fails, is_critical};
 use crate::membership::member_list::Source;
 use crate::shared::Shared;
 use crate::store::{StoreError, keys};
@@ -96,6 +96,17 @@ fn decide_without_store(
     });
     state.restart_waits.insert(request.check.to_owned(), wait);
     wait.decide(error, now)
+}
+
+/// Ends the wait of each check that has recovered, so that its next failure waits in full.
+pub(super) fn end_waits_of_recovered_checks(shared: &Shared) {
+    let waiting: Vec<_> = shared.lock().restart_waits.keys().cloned().collect();
+    for name in waiting {
+        let check = shared.context.check_state(&name);
+        if !check.as_deref().is_some_and(fails) {
+            shared.lock().restart_waits.remove(&name);
+        }
+    }
 }
 
 /// Ends this member's reservation once the member has recovered, with or without a restart.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
+use super::guard::end_waits_of_recovered_checks;
 use crate::membership::aggregates::Aggregates;
 use crate::membership::member::{Heartbeat, Member};
 use crate::membership::member_list::{Source, SummaryEntry};
@@ -60,6 +61,7 @@ impl Heartbeats {
         shared: &Shared,
         reads_all: bool,
     ) -> (Member, Option<Source>) {
+        end_waits_of_recovered_checks(shared);
         let me = shared.next_heartbeat();
         let result = async {
             self.write(shared, &me).await?;
@@ -69,13 +71,6 @@ impl Heartbeats {
 
         let source = {
             let mut state = shared.lock();
-            if result.is_ok() {
-                // A wait for a restart ends with the outage. A store that takes heartbeats may
-                // still be too slow for a reservation, and then the wait ends with its failure.
-                let had_store = state.store_failure.is_none();
-                let waits = &mut state.restart_waits;
-                waits.retain(|check, _| had_store && me.member.fails(check));
-            }
             state.store_failure = result
                 .as_ref()
                 .err()

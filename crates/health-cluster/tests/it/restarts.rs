@@ -97,21 +97,23 @@ async fn leaks_restart_minutes_apart_while_the_store_is_away_or_slow() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_wait_begins_again_once_the_store_has_responded_to_a_heartbeat() {
+async fn a_slow_store_that_loses_heartbeats_does_not_postpone_the_restart() {
     let store = FaultyStore::default();
-    let [a, _b, _c] = join_three(&store).await;
-    a.memory.set_unhealthy("full");
+    let [_a, _b, c] = join_three(&store).await;
 
-    for _ in 0..3 {
-        store.set(Fault::Unavailable);
-        a.assert_waits("memory", 50).await;
-
-        store.set(Fault::None);
-        sleep(SECOND * 3).await;
+    store.set(Fault::Slow);
+    let lose_heartbeats = async {
+        loop {
+            sleep(SECOND * 30).await;
+            store.set(Fault::Unavailable);
+            sleep(SECOND * 5).await;
+            store.set(Fault::Slow);
+        }
+    };
+    tokio::select! {
+        minutes = c.leak() => assert_eq!(minutes, 5),
+        () = lose_heartbeats => {}
     }
-
-    store.set(Fault::Unavailable);
-    assert_eq!(a.leak().await, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -134,16 +136,18 @@ async fn the_wait_begins_again_once_a_slow_store_has_refused_the_turn() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leak_that_has_ended_does_not_shorten_the_wait_of_the_next_one() {
-    let store = FaultyStore::default();
-    let [a, _b, _c] = join_three(&store).await;
+    for fault in [Fault::Slow, Fault::Unavailable] {
+        let store = FaultyStore::default();
+        let [a, _b, _c] = join_three(&store).await;
 
-    store.set(Fault::Slow);
-    a.memory.set_unhealthy("full");
-    a.assert_waits("memory", 50).await;
+        store.set(fault);
+        a.memory.set_unhealthy("full");
+        a.assert_waits("memory", 50).await;
 
-    a.memory.set_healthy();
-    sleep(Duration::from_mins(10)).await;
-    assert_eq!(a.leak().await, 1);
+        a.memory.set_healthy();
+        sleep(Duration::from_mins(10)).await;
+        assert_eq!(a.leak().await, 1);
+    }
 }
 
 #[tokio::test(start_paused = true)]
