@@ -1,8 +1,8 @@
 //! Verifies the forms of a server's certificate that OpenSSL accepts and rustls refuses: X.509
 //! version 1, `CA:TRUE`, and critical policies.
 //!
-//! The rules are OpenSSL's, with two more: every issuer must be in the file, and no issuer may have
-//! name constraints.
+//! The rules follow OpenSSL's, but are stricter in two ways: every issuer must be in the file, and
+//! no issuer may have name constraints.
 
 use health_checks::tls::rustls::CertificateError;
 use health_checks::tls::rustls::pki_types::{CertificateDer, UnixTime};
@@ -17,9 +17,10 @@ use x509_cert::ext::pkix::{BasicConstraints, ExtendedKeyUsage, KeyUsage, NameCon
 const MAX_INTERMEDIATES: u8 = 6;
 
 /// The extensions that may be critical. libpq does not evaluate policies.
-const KNOWN_EXTENSIONS: [ObjectIdentifier; 8] = [
+const KNOWN_EXTENSIONS: [ObjectIdentifier; 9] = [
     rfc5280::ID_CE_BASIC_CONSTRAINTS,
     rfc5280::ID_CE_CERTIFICATE_POLICIES,
+    rfc5280::ID_CE_CRL_DISTRIBUTION_POINTS,
     rfc5280::ID_CE_EXT_KEY_USAGE,
     rfc5280::ID_CE_INHIBIT_ANY_POLICY,
     rfc5280::ID_CE_KEY_USAGE,
@@ -35,7 +36,10 @@ pub(super) fn verify(
     now: UnixTime,
 ) -> Result<(), CertificateError> {
     let server = Certificate::parse_valid(server, now)?;
-    if !server.allows(|usage: KeyUsage| usage.digital_signature() || usage.key_encipherment()) {
+    let is_for_tls = |usage: KeyUsage| {
+        usage.digital_signature() || usage.key_encipherment() || usage.key_agreement()
+    };
+    if !server.allows(is_for_tls) {
         return Err(CertificateError::InvalidPurpose);
     }
 
@@ -110,7 +114,10 @@ impl<'a> Certificate<'a> {
             Ok(Some((_, limits))) => {
                 limits.ca && intermediates <= limits.path_len_constraint.unwrap_or(u8::MAX)
             }
-            _ => content.version() == Version::V1 && self.is_self_issued(),
+            _ => {
+                let has_usage = matches!(content.get_extension::<KeyUsage>(), Ok(Some(_)));
+                self.is_self_issued() && (content.version() == Version::V1 || has_usage)
+            }
         };
         is_authority
             && intermediates <= MAX_INTERMEDIATES

@@ -162,6 +162,7 @@ fn only_a_valid_authority_lends_trust() {
         let constrained = format!("{AUTHORITY}\nnameConstraints=permitted;DNS:other.example");
         for (extensions, options, connects) in [
             (VERSION_1, "-days 9", true),
+            ("keyUsage=keyCertSign", "-days 9", true),
             (AUTHORITY, "-days -1", false),
             ("basicConstraints=CA:FALSE", "-days 9", false),
             ("subjectAltName=DNS:root", "-days 9", false),
