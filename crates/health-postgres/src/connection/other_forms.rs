@@ -110,14 +110,12 @@ impl<'a> Certificate<'a> {
 
     fn may_issue(&self, intermediates: u8) -> bool {
         let content = self.parsed.tbs_certificate();
+        let has_usage = matches!(content.get_extension::<KeyUsage>(), Ok(Some(_)));
         let is_authority = match content.get_extension::<BasicConstraints>() {
             Ok(Some((_, limits))) => {
                 limits.ca && intermediates <= limits.path_len_constraint.unwrap_or(u8::MAX)
             }
-            _ => {
-                let has_usage = matches!(content.get_extension::<KeyUsage>(), Ok(Some(_)));
-                self.is_self_issued() && (content.version() == Version::V1 || has_usage)
-            }
+            _ => self.is_self_issued() && (content.version() == Version::V1 || has_usage),
         };
         is_authority
             && intermediates <= MAX_INTERMEDIATES

@@ -43,8 +43,8 @@ async fn an_unknown_error_only_degrades_pools_that_respond() {
     command(&pooler, "ENABLE service").await;
     let full = deadpool(&address("app", pooler.port), 1);
     let checks = [PostgresCheck::new(full.clone()).into()];
-    let fill = async { full.get().await.unwrap() };
-    full_pools_survive_rejected_logins(checks, fill, command(&pooler, DISABLE), DISABLED).await;
+    let occupy = async { full.get().await.unwrap() };
+    full_pools_survive_rejected_logins(checks, occupy, command(&pooler, DISABLE), DISABLED).await;
 
     postgres::end(server);
 }

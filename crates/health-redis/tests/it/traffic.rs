@@ -165,7 +165,7 @@ impl Admin {
             Event::ChangedPassword => self.run(&format!("ACL SETUSER app >{PASSWORD}")).await,
             Event::ConnectionLimit | Event::Lockout => self.run("CONFIG SET maxclients 100").await,
             Event::FullMemory | Event::FullVolatileMemory | Event::SmallValues => {
-                self.leave_room(1_024 * MIB).await
+                self.leave_room(1_024 * MIB).await;
             }
             Event::OversizedValue => self.send_oversized_value().await,
             _ => {}
