@@ -22,6 +22,9 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use super::{assert_each, compare_with_psql, start};
 
+/// That of Debian 12. A newer server on `PATH` brings a release that issues neither X.509 version 1
+/// nor an expired certificate.
+const OPENSSL: &str = "/usr/bin/openssl";
 /// Without extensions, OpenSSL before 3.2 issues X.509 version 1.
 const VERSION_1: &str = "";
 const AUTHORITY: &str = "basicConstraints=critical,CA:TRUE";
@@ -81,7 +84,7 @@ fn issue_with_options(
          -keyout key -out request"
     );
     for arguments in [request, sign] {
-        let mut openssl = Command::new("openssl");
+        let mut openssl = Command::new(OPENSSL);
         run_command(openssl.current_dir(&directory).args(arguments.split(' ')));
     }
 
