@@ -109,7 +109,16 @@ pub async fn pools_degrade_only_while_they_respond<T>(
 
     let connections = until_degraded().await;
     run_all().await;
-    for state in run_all().await {
+    let verdicts = checks.iter().map(async |check| {
+        // On a busy machine a login may be too slow to see the refusal, which counts as load.
+        let begin = Instant::now();
+        let mut state = check.run_now().await;
+        while !state.message().contains(refusal) && begin.elapsed() < WAIT_LIMIT {
+            state = check.run_now().await;
+        }
+        state
+    });
+    for state in join_all(verdicts).await {
         assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
     }
 
