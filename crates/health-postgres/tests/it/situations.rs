@@ -226,6 +226,10 @@ async fn a_cascade_is_compared_with_its_primary() {
 async fn the_middle_server_of_a_cascade_names_the_source_for_its_leaves() {
     let primary = start().await;
     let middle = start_streaming_standby(&primary).await;
+    // A standby streams before it accepts logins.
+    Node::start(primary_source(&middle))
+        .reports(Unhealthy, "primary is expected")
+        .await;
     let source = primary_source(&middle);
     let error = source.poll().await.unwrap_err();
     assert!(error.message().ends_with("primary is expected"), "{error}");
