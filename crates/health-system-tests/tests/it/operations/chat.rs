@@ -239,16 +239,20 @@ fn a_socket_finishes_slow_messages_and_does_not_wait_for_a_silent_client() {
     let mut sockets = HANDLERS.map(|path| connect(&address, path));
     let _silent = HANDLERS.map(|path| connect(&address, path));
 
+    // The stop begins during the first message, and the second outlasts the wait for the client.
+    for socket in &mut sockets {
+        for _ in 0..2 {
+            socket.send(Message::text("slow")).unwrap();
+        }
+    }
     signal(&replica.child, "TERM");
+
     // These do not fit into one read, so the socket must wait for the client again.
     let large = "x".repeat(100_000);
     thread::scope(|scope| {
         for socket in &mut sockets {
             scope.spawn(|| {
-                // The close frame has arrived, but the client has not read it.
-                socket.get_ref().peek(&mut [0]).unwrap();
-                socket.send(Message::text("slow")).unwrap();
-                for _ in 0..20 {
+                for _ in 0..8 {
                     socket.send(Message::text(&large)).unwrap();
                 }
             });
@@ -257,7 +261,7 @@ fn a_socket_finishes_slow_messages_and_does_not_wait_for_a_silent_client() {
 
     let stored = stored_by(replica);
     let count = |text: &str| stored.iter().filter(|stored| *stored == text).count();
-    assert_eq!((count("slow"), count(&large)), (2, 40));
+    assert_eq!((count("slow"), count(&large)), (4, 16));
 }
 
 #[test]
