@@ -194,14 +194,7 @@ impl Callbacks for Candidate<'_> {
                 let result = format!("became the leader in epoch {epoch}");
                 let summary =
                     Summary::of_member("leader-change", &shared.me.name).with_outcome(&result);
-                shared.admin.enqueue(
-                    &shared.me,
-                    shared.clock.unix_ms(),
-                    &shared.me.name,
-                    "leader-change",
-                    &result,
-                    &summary,
-                );
+                shared.enqueue_audit(&shared.me.name, "leader-change", &result, &summary);
             }
         }
         self.check.report();

@@ -63,7 +63,7 @@ pub(crate) enum IncidentChange {
 }
 
 /// The open incidents.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Incidents {
     /// How long an incident lasts before it is logged, so that the line names all affected members.
     log_delay: Duration,
@@ -85,8 +85,7 @@ impl Incidents {
         Self {
             log_delay,
             takeover_window,
-            open: BTreeMap::new(),
-            faults: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -101,32 +100,26 @@ impl Incidents {
             }
         }
 
+        let incident = |check: &str, message, members| Incident {
+            check: check.to_owned(),
+            message,
+            members,
+            running_members,
+            since: self.open.get(check).map_or(wall, |open| open.since),
+        };
         let mut incidents = Vec::new();
         for (check, names) in failing {
             if names.len() >= MIN_MEMBERS {
-                incidents.push(Incident {
-                    check: check.clone(),
-                    message: format!("fails on {} of {running_members} members", names.len()),
-                    members: names.into_iter().cloned().collect(),
-                    running_members,
-                    since: self.open_since(check).unwrap_or(wall),
-                });
+                let message = format!("fails on {} of {running_members} members", names.len());
+                let members = names.into_iter().cloned().collect();
+                incidents.push(incident(check, message, members));
             }
         }
         for fault in &self.faults {
-            incidents.push(Incident {
-                check: fault.check.to_owned(),
-                message: fault.message.clone(),
-                members: fault.members.iter().cloned().collect(),
-                running_members,
-                since: self.open_since(fault.check).unwrap_or(wall),
-            });
+            let members = fault.members.iter().cloned().collect();
+            incidents.push(incident(fault.check, fault.message.clone(), members));
         }
         incidents
-    }
-
-    fn open_since(&self, check: &str) -> Option<SystemTime> {
-        self.open.get(check).map(|open| open.since)
     }
 
     /// Updates the incidents from `members`. Returns the changes to log if this member `is_logger`.

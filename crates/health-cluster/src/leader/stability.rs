@@ -12,7 +12,7 @@ const MAX_CHANGES: usize = 5;
 /// While there is a problem, a member audits one of its terms in this time.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(600);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Stability {
     window: Duration,
     /// The highest epoch that was seen.
@@ -27,9 +27,7 @@ impl Stability {
     pub(crate) fn new(lease: Duration) -> Self {
         Self {
             window: lease * WINDOW_LEASES,
-            epoch: 0,
-            changes: VecDeque::new(),
-            audited: None,
+            ..Self::default()
         }
     }
 

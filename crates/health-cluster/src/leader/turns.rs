@@ -2,6 +2,7 @@
 //! one of them.
 
 use std::collections::BTreeSet;
+use std::mem::DropGuard;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -38,36 +39,26 @@ impl Queue {
     }
 }
 
-/// Dropping a turn passes it on.
-pub(super) struct Turn<'a> {
-    turns: &'a Turns,
-    place: Place,
-}
-
 impl Turns {
     /// Waits for the turn of a job. The other jobs get `delay` to read their records and join the
-    /// queue. Cancel safe.
-    pub(super) async fn take(&self, place: Place, delay: Duration) -> Turn<'_> {
-        let turn = Turn { turns: self, place };
+    /// queue. Dropping the result passes the turn on. Cancel safe.
+    pub(super) async fn take(&self, place: Place, delay: Duration) -> impl Drop {
+        let turn = DropGuard::new(place, |place| {
+            self.0.send_modify(|queue| {
+                queue.waiting.remove(&place);
+                queue.running.take_if(|running| *running == place);
+            });
+        });
         let mut changes = self.0.subscribe();
         self.0.send_modify(|queue| {
-            queue.waiting.insert(turn.place.clone());
+            queue.waiting.insert(Place::clone(&turn));
         });
         sleep(delay).await;
-        while !self.0.send_if_modified(|queue| queue.admit(&turn.place)) {
+        while !self.0.send_if_modified(|queue| queue.admit(&turn)) {
             // The channel stays open, because `self` has the sender.
             let _ = changes.changed().await;
         }
         turn
-    }
-}
-
-impl Drop for Turn<'_> {
-    fn drop(&mut self) {
-        self.turns.0.send_modify(|queue| {
-            queue.waiting.remove(&self.place);
-            queue.running.take_if(|place| *place == self.place);
-        });
     }
 }
 

@@ -78,7 +78,7 @@ const SILENT_INTERVALS: u32 = 5;
 const GONE_AFTER: Duration = Duration::from_mins(10);
 
 /// The other members. All times are by the clock of this member.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct MemberList {
     me: MemberId,
     interval: Duration,
@@ -106,11 +106,7 @@ impl MemberList {
         Self {
             me,
             interval,
-            updated: Duration::ZERO,
-            listed_at: None,
-            read_at: Duration::ZERO,
-            others: BTreeMap::new(),
-            expected: BTreeSet::new(),
+            ..Self::default()
         }
     }
 

@@ -6,7 +6,7 @@ use super::{FRESH_INTERVALS, SILENT_INTERVALS, SummaryEntry};
 use crate::membership::member::Heartbeat;
 
 /// What is known about another process.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Entry {
     /// The latest heartbeat from any source.
     pub(super) heartbeat: Heartbeat,
@@ -49,15 +49,9 @@ impl Entry {
             heartbeat: heartbeat.clone(),
             read_interval,
             first_seen: now,
-            heard_at: None,
             seen_at: now,
-            is_confirmed: false,
-            received_at: None,
             stored_beat: heartbeat.beat,
-            stored_at: None,
-            silence: Duration::ZERO,
-            absence: Duration::ZERO,
-            query_failure: None,
+            ..Self::default()
         }
     }
 
