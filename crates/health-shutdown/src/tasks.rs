@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::mem::DropGuard;
 use std::time::Duration;
 
 use health_core::integration::emit;
@@ -54,22 +55,6 @@ struct Task {
     handle: Option<AbortHandle>,
 }
 
-/// Removes a task from the registry when its future is dropped.
-struct TaskGuard {
-    tasks: Tasks,
-    key: Key,
-}
-
-impl Drop for TaskGuard {
-    fn drop(&mut self) {
-        self.tasks.0.send_if_modified(|registry| {
-            let was_first = registry.first() == Some(self.key);
-            registry.running.remove(&self.key);
-            was_first
-        });
-    }
-}
-
 impl Registry {
     fn first(&self) -> Option<Key> {
         self.running.keys().next().copied()
@@ -96,8 +81,7 @@ impl Tasks {
             registry.running.insert(key, Task { name, handle: None });
         });
 
-        let tasks = self.clone();
-        let guard = TaskGuard { tasks, key };
+        let guard = DropGuard::new(self.clone(), move |tasks| tasks.remove(key));
         let spawned = runtime.spawn(ORIGIN.scope(key.0, async move {
             let _guard = guard;
             work.await
@@ -109,6 +93,15 @@ impl Tasks {
             }
         });
         spawned
+    }
+
+    /// Removes a task whose future was dropped.
+    fn remove(&self, key: Key) {
+        self.0.send_if_modified(|registry| {
+            let was_first = registry.first() == Some(key);
+            registry.running.remove(&key);
+            was_first
+        });
     }
 
     /// The last origin among the tasks that have been spawned so far, except by workers.
