@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::mem::DropGuard;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -60,14 +61,6 @@ struct Endpoint {
     transport: Transport,
     options: ConnectOptions,
     client: Mutex<Arc<OnceCell<Client>>>,
-}
-
-/// Advances the cursor when a call ends or is dropped.
-struct CursorGuard<'a> {
-    members: &'a Members,
-    first: usize,
-    /// The attempt that got the response.
-    winner: Option<usize>,
 }
 
 /// Omits the options, which may contain a password.
@@ -205,11 +198,8 @@ impl ConnectionSource {
             }
             Source::Dedicated(members) => {
                 let first = members.cursor.load(Ordering::Relaxed);
-                let mut guard = CursorGuard {
-                    members,
-                    first,
-                    winner: None,
-                };
+                // The cursor also advances if the call is dropped.
+                let mut guard = DropGuard::new(None, |winner| members.advance(first, winner));
                 let limit = if members.endpoints.len() == 1 {
                     1
                 } else {
@@ -219,7 +209,7 @@ impl ConnectionSource {
                     Box::pin(members.endpoint(first + number).send(&request))
                 });
                 let (result, winner) = attempts.await;
-                guard.winner = winner;
+                *guard = winner;
                 drop(guard);
                 result
             }
@@ -231,6 +221,15 @@ impl Members {
     #[allow(clippy::indexing_slicing, reason = "the index is below the length")]
     fn endpoint(&self, cursor: usize) -> &Endpoint {
         &self.endpoints[cursor % self.endpoints.len()]
+    }
+
+    /// Advances the cursor after a call that began at `first`. `winner` is the attempt that got the
+    /// response.
+    fn advance(&self, first: usize, winner: Option<usize>) {
+        let steps = winner.map_or(1, |attempt| attempt % self.endpoints.len());
+        if steps > 0 && self.cursor.fetch_max(first + steps, Ordering::Relaxed) == first {
+            self.endpoint(first).disconnect();
+        }
     }
 }
 
@@ -270,18 +269,6 @@ impl Endpoint {
         let mut client = lock(&self.client);
         if client.initialized() {
             *client = Arc::default();
-        }
-    }
-}
-
-impl Drop for CursorGuard<'_> {
-    fn drop(&mut self) {
-        let members = self.members;
-        let first = self.first;
-        let count = members.endpoints.len();
-        let steps = self.winner.map_or(1, |attempt| attempt % count);
-        if steps > 0 && members.cursor.fetch_max(first + steps, Ordering::Relaxed) == first {
-            members.endpoint(first).disconnect();
         }
     }
 }

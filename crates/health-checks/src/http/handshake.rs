@@ -50,8 +50,9 @@ pub(super) async fn certificates(
 
     // rustls has the certificates only after it has verified them and the server's signature.
     let presented = session.peer_certificates().unwrap_or_default();
+    let is_requested = identity.is_requested.load(Ordering::Relaxed);
     match result {
-        Err(error) if presented.is_empty() || !identity.is_requested() => Err(error),
+        Err(error) if presented.is_empty() || !is_requested => Err(error),
         _ => Ok(presented.to_vec()),
     }
 }
@@ -119,12 +120,6 @@ async fn send(session: &mut ClientConnection, stream: &mut TcpStream) -> io::Res
 struct ObservedIdentity {
     inner: Arc<dyn ResolvesClientCert>,
     is_requested: AtomicBool,
-}
-
-impl ObservedIdentity {
-    fn is_requested(&self) -> bool {
-        self.is_requested.load(Ordering::Relaxed)
-    }
 }
 
 impl ResolvesClientCert for ObservedIdentity {

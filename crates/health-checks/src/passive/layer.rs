@@ -1,8 +1,8 @@
 //! Feeds a rate check from a tower service.
 
+use std::mem::DropGuard;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use health_core::integration::requests::HealthResponse;
 use http::Response;
@@ -51,17 +51,23 @@ where
     }
 
     fn call(&mut self, request: R) -> Self::Future {
-        let sample = SampleGuard {
-            recorder: self.recorder.clone(),
-            started: self.recorder.now(),
-            state: RequestState::Pending,
-        };
+        let recorder = self.recorder.clone();
+        let started = recorder.now();
+        // The guard records the request, even if its future is dropped.
+        let mut state = DropGuard::new(RequestState::Pending, move |state| {
+            let is_ok = match state {
+                RequestState::Pending | RequestState::Succeeded => !std::thread::panicking(),
+                RequestState::Failed => false,
+                RequestState::Probe => return,
+            };
+            recorder.record(is_ok, recorder.now().saturating_sub(started));
+        });
+
         let response = self.inner.call(request);
         Box::pin(async move {
-            let mut sample = sample;
             let response = response.await;
-            sample.state = RequestState::from_result(&response);
-            drop(sample);
+            *state = RequestState::from_result(&response);
+            drop(state);
             response
         })
     }
@@ -87,24 +93,5 @@ impl RequestState {
             Ok(response) if !response.status().is_server_error() => Self::Succeeded,
             _ => Self::Failed,
         }
-    }
-}
-
-/// Records a request when it is dropped.
-struct SampleGuard {
-    recorder: RateRecorder,
-    started: Duration,
-    state: RequestState,
-}
-
-impl Drop for SampleGuard {
-    fn drop(&mut self) {
-        let is_ok = match self.state {
-            RequestState::Pending | RequestState::Succeeded => !std::thread::panicking(),
-            RequestState::Failed => false,
-            RequestState::Probe => return,
-        };
-        let latency = self.recorder.now().saturating_sub(self.started);
-        self.recorder.record(is_ok, latency);
     }
 }
