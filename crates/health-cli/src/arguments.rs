@@ -116,18 +116,15 @@ fn parse_arguments(mut parser: lexopt::Parser) -> Result<Command, lexopt::Error>
 impl Options {
     /// Sets the option called `name`, and takes its value from `parser`.
     fn set(&mut self, name: &str, parser: &mut lexopt::Parser) -> Result<(), lexopt::Error> {
-        let Self {
-            client,
-            admin,
-            wait,
-        } = self;
+        let client = &mut self.client;
+        let admin = &mut self.admin;
         match name {
             "token-file" => client.token_file = Some(parser.value()?.into()),
             "header" => client.headers.push(value(name, parser, String::from_str)?),
             "ca-file" => client.ca_file = Some(parser.value()?.into()),
             "insecure" => client.insecure = true,
             "timeout" => client.timeout = Some(value(name, parser, parse_flag)?),
-            "wait" => *wait = Some(value(name, parser, parse_flag)?),
+            "wait" => self.wait = Some(value(name, parser, parse_flag)?),
             "json" => admin.json = true,
             "member" => admin.set(name, trim(&value(name, parser, String::from_str)?)),
             "reason" => admin.set(name, value(name, parser, String::from_str)?),

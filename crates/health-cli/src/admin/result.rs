@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use health_core::integration::util::breaks_line;
+use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{from_str, to_string_pretty};
 
@@ -10,7 +11,8 @@ use crate::report::Object;
 
 /// The fields keep their text, because parsing a document would round its numbers and sort its
 /// keys.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
 pub(super) enum CommandResult<'a> {
     Row(Object<'a>),
     Rows(Vec<Object<'a>>),
@@ -27,13 +29,8 @@ impl<'a> CommandResult<'a> {
     }
 
     pub(super) fn to_json(&self) -> String {
-        let json = match self {
-            Self::Row(row) => to_string_pretty(row),
-            Self::Rows(rows) => to_string_pretty(rows),
-            Self::Other(value) => to_string_pretty(value),
-        };
         // Objects with text keys are always serializable.
-        let json = json.unwrap_or_default();
+        let json = to_string_pretty(self).unwrap_or_default();
         // A carriage return alone would let a document overwrite its own line.
         let lines: Vec<_> = json
             .split("\r\n")

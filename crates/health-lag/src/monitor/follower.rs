@@ -230,6 +230,7 @@ impl Follower {
     /// A polled follower returns if its source lists it, or if it is
     /// [expected](crate::Poller::expect_follower).
     pub fn unregister(&self) {
-        self.shared.unregister(&self.entry);
+        let mut registry = lock(&self.shared.registry);
+        self.shared.remove(&mut registry, &self.entry);
     }
 }

@@ -172,10 +172,6 @@ impl Shared {
         Ok(())
     }
 
-    pub(crate) fn unregister(&self, entry: &FollowerEntry) {
-        self.remove(&mut lock(&self.registry), entry);
-    }
-
     pub(crate) fn remove(&self, registry: &mut Registry, entry: &FollowerEntry) {
         if entry.close(self, self.now()).is_none() {
             return;

@@ -16,7 +16,7 @@ const MAX_WEIGHT: f64 = 60.0;
 const RIDGE: f64 = 0.25;
 
 /// A least-squares line through weighted samples, kept as running sums. Times are in seconds.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LinearRegression {
     pub(super) weight: f64,
     /// The means.
@@ -34,9 +34,7 @@ impl LinearRegression {
             weight,
             time,
             lag,
-            time_time: 0.0,
-            time_lag: 0.0,
-            lag_lag: 0.0,
+            ..Self::default()
         }
     }
 
