@@ -133,7 +133,7 @@ async fn a_stopped_server_fails_the_first_run() {
 
 /// The default size of the pooler's own pool.
 const SERVER_CONNECTIONS: i64 = 20;
-const QUEUED: &str = "accepts logins, but queries wait";
+const QUEUED: &str = "keeps queries waiting";
 const HOUR: Duration = Duration::from_hours(1);
 
 /// A critical check of each kind of client. The first pool tests a connection before it lends it.
@@ -232,15 +232,19 @@ async fn waiting_clients(console: &Client) -> usize {
     clients.iter().filter(is_waiting).count()
 }
 
-/// The pools have room, so each run could send a query.
+/// The pools have room, so each run could send a query. The logins of the last one wait too.
 #[tokio::test(flavor = "multi_thread")]
 async fn runs_do_not_fill_the_queue_with_abandoned_queries() {
     let server = start_without_password().await;
     let admin = postgres::client(server.port).await;
     let pooler = start_pooler(&server);
     let console = console(&pooler).await;
-    let [pools @ .., dedicated] = check_each_client(&pooler, HOUR);
+    let [sqlx, sqlx08, plain, dedicated] = check_each_client(&pooler, HOUR);
     dedicated.stop().await;
+    let read_write = address("app", pooler.port) + "?target_session_attrs=read-write";
+    let declared = PostgresCheck::new(deadpool(&read_write, 10)).behind_pooler();
+    let declared = Monitored::start(declared.timeout(Duration::from_secs(2)).critical());
+    let pools = [sqlx, sqlx08, plain, declared];
     until_all(&pools, CheckStatus::Healthy).await;
 
     let requests = lock_table(&server, &admin, &pooler).await;
