@@ -84,6 +84,8 @@ async fn an_outage_rings_once_until_it_is_over_and_a_restart_does_not() {
     primary.restart();
     let on_primary = admin(primary.port).await;
     old.settle().await;
+    // With a backlog from the restart, a stall would fire before the silence does.
+    old.by_both.check_says("healthy: b: caught up").await;
 
     standby.suspend();
     run(&on_primary, "CREATE TABLE orders ()").await;
