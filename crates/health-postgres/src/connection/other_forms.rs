@@ -47,9 +47,10 @@ pub(super) fn verify(
         .iter()
         .flat_map(|der| Certificate::parse_valid(der, now))
         .collect();
-    server
-        .leads_to_root(&file, 0)
-        .ok_or(CertificateError::UnknownIssuer)
+    if !server.leads_to_root(&file, 0) {
+        return Err(CertificateError::UnknownIssuer);
+    }
+    Ok(())
 }
 
 struct Certificate<'a> {
