@@ -10,6 +10,7 @@ use health_postgres::{ConnectionSource, PostgresCheck};
 use health_testkit::harness::{Monitored, WAIT_LIMIT, pass};
 use health_testkit::outage::full_pools_survive_rejected_logins;
 use health_testkit::postgres::{self, address, start_pooler};
+use health_testkit::proxy::Proxy;
 use health_testkit::server::Server;
 use health_testkit::warnings::rejected_logins_only_degrade;
 use sqlx::PgPool;
@@ -263,6 +264,35 @@ async fn runs_do_not_fill_the_queue_with_abandoned_queries() {
     requests.join_all().await;
     until_all(&pools, CheckStatus::Healthy).await;
     join_all(pools.map(Monitored::stop)).await;
+    postgres::end(server);
+}
+
+/// The queries that wait on the old connections end only at the progress timeout, many runs later.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stuck_check_recovers_as_soon_as_its_pooler_is_replaced() {
+    let server = start_without_password().await;
+    let stalled = start_pooler(&server);
+    let replacement = start_pooler(&server);
+    let (proxy, port) = Proxy::start(stalled.port, Duration::ZERO);
+    let check = PostgresCheck::new(deadpool(&address("app", port), 10));
+    let check = check.progress_timeout(Duration::from_secs(20));
+    let check = check.interval(HOUR).timeout(Duration::from_secs(2));
+    let check = Monitored::start(check.thresholds(3, 1));
+    check.run_until("a response", CheckState::is_healthy).await;
+
+    let admin = postgres::client(server.port).await;
+    let requests = lock_table(&server, &admin, &stalled).await;
+    let is_stuck = |state: &CheckState| state.status() == CheckStatus::Unhealthy;
+    check.run_until("the progress timeout", is_stuck).await;
+
+    proxy.blackhole_existing();
+    proxy.move_to(replacement.port);
+    check.run_now().await;
+    let state = check.run_now().await;
+    assert!(state.is_healthy(), "{state:?}");
+
+    drop(requests);
+    check.stop().await;
     postgres::end(server);
 }
 
