@@ -15,7 +15,7 @@
 use crate::error::{ErrorKind, ServerError, Stage};
 use crate::meaning::AtLogin;
 
-/// How many pings may wait at once.
+/// How many pings may wait in a queue at once.
 pub(crate) const MAX_PINGS: usize = 64;
 
 /// What a run has observed instead of a response.
@@ -109,13 +109,13 @@ impl Failure {
 pub(crate) fn next_ping(wait: Wait, pings: Pings) -> Option<Ping> {
     use Wait::{IdleConnection, Login, Pool, PoolWithoutLogins, Queue};
     match (wait, pings.has_idle_connection, pings.waiting) {
+        // Each of these pings closes a silent connection, so the size of the pool limits them.
+        (Pool, true, _) if pings.are_silent => Some(Ping::Direct),
         (_, _, MAX_PINGS..) => None,
         // Under overload a ping times out as often as a request, so several must wait at once. A
         // slow server gets no new series of them, but one that has begun continues.
         (Pool | PoolWithoutLogins, false, _) | (Login, false, 2..) => Some(Ping::InPool),
         (Queue, _, 0) | (Queue, false, 2..) => Some(Ping::InPooler),
-        // Each of these pings closes a silent connection, until the pool opens a new one.
-        (Pool, true, _) if pings.are_silent => Some(Ping::Direct),
         // Unlike a run, a ping leaves the pool enough time to finish a slow login.
         (Pool | PoolWithoutLogins | IdleConnection, true, 0) | (Login, _, 0) => Some(Ping::Direct),
         _ => None,
@@ -222,7 +222,8 @@ mod tests {
                 expected,
                 "{wait:?} {has_idle_connection}"
             );
-            assert_eq!(next(MAX_PINGS), None);
+            let without_queue = expected[2].filter(|ping| *ping == Direct);
+            assert_eq!(next(MAX_PINGS), without_queue);
         }
     }
 }

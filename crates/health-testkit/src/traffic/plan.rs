@@ -20,7 +20,7 @@ const SCALED: [(Load, Event); 7] = [
 
 /// The cells that the matrix has besides the pairs and [`SCALED`], for each client with which they
 /// make sense.
-const COMBINATIONS: [(Path, Load, Event); 22] = [
+const COMBINATIONS: [(Path, Load, Event); 23] = [
     // The pooler's queue looks the same whether its server is busy, dead or silent.
     (Path::PgBouncer, Load::Busy, Event::TableLock),
     (Path::PgBouncer, Load::Overloaded, Event::TableLock),
@@ -35,6 +35,7 @@ const COMBINATIONS: [(Path, Load, Event); 22] = [
     // Without requests, only the check replaces silent connections or completes a slow login.
     (Path::Direct, Load::Quiet(20), Event::SilentFailover),
     (Path::Direct, Load::Quiet(50), Event::SilentFailover),
+    (Path::Direct, Load::Quiet(100), Event::SilentFailover),
     (Path::SlowLogin, Load::Quiet(10), Event::None),
     (Path::SlowLogin, Load::Quiet(10), Event::Disconnect),
     // A client that reconnects in vain looks like one whose login is slow.
