@@ -58,7 +58,7 @@ pub(crate) struct Pings {
     /// How many pings have not ended.
     pub(crate) waiting: usize,
     pub(crate) has_idle_connection: bool,
-    /// Whether nothing has been served for as long as a direct ping may take.
+    /// Whether runs time out, and nothing has been served for as long as a direct ping may take.
     pub(crate) are_silent: bool,
 }
 
