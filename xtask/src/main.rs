@@ -8,6 +8,7 @@
 mod ci;
 mod clock;
 mod debian;
+mod environment;
 mod example;
 mod fuzz;
 mod guides;
@@ -65,6 +66,8 @@ fn main() -> ExitCode {
 }
 
 fn run(task: Task) -> Result<()> {
+    environment::forget_package()?;
+
     let sh = &workspace::shell()?;
     match task {
         Task::Ci(options) => ci::run(sh, &options),

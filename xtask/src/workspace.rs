@@ -52,8 +52,6 @@ pub(crate) fn shell() -> Result<Shell> {
             .join("..")
             .canonicalize()?,
     );
-    // A build from scratch is faster without incremental data.
-    sh.set_var("CARGO_INCREMENTAL", "0");
     Ok(sh)
 }
 
