@@ -20,7 +20,7 @@ jobs:
       image: rust:1.100-bookworm
       options: --init --privileged --shm-size=512m
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: |
@@ -32,7 +32,7 @@ jobs:
           mv /usr/sbin/chronyd /usr/local/sbin/ && ln -s /usr/local/sbin/chronyd /usr/sbin/
       - uses: Swatinem/rust-cache@v2
       # Provides kube-apiserver.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - if: github.event_name != 'schedule'
         run: cargo xtask ci
       - if: github.event_name == 'schedule'
@@ -47,11 +47,11 @@ jobs:
       image: rust:1.100-bookworm
       options: --init --privileged --shm-size=512m
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: Swatinem/rust-cache@v2
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: cargo xtask servers
 
   features:
@@ -60,7 +60,7 @@ jobs:
     timeout-minutes: 60
     container: rust:1.100-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: rustup component add clippy
@@ -74,7 +74,7 @@ jobs:
     timeout-minutes: 60
     container: rust:1.100-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -87,7 +87,7 @@ jobs:
     timeout-minutes: 15
     container: rust:1.100-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: taiki-e/install-action@v2
@@ -105,7 +105,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: rustup toolchain install 1.100 --profile minimal --no-self-update
