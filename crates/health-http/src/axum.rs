@@ -1,5 +1,6 @@
 //! Serves health in an [axum](https://docs.rs/axum) application: see [`serve`].
 
+mod listener;
 mod paths;
 mod serve;
 mod stop;

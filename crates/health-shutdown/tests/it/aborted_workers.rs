@@ -80,7 +80,7 @@ async fn the_report_quotes_the_last_failure_unless_it_is_repaired_and_no_endpoin
         ),
         (
             "recovers",
-            "or on a channel that still had a sender; to give",
+            "was outside of an attempt; if its channel still had a sender, drop that sender",
         ),
     ] {
         let (health, shutdown) = running();
