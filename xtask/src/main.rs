@@ -73,7 +73,10 @@ fn run(task: Task) -> Result<()> {
         Task::Ci(options) => ci::run(sh, &options),
         Task::Tidy => tidy::run(sh),
         Task::Bench { arguments } => {
-            Ok(cmd!(sh, "cargo run --release -p health-bench -- {arguments...}").run()?)
+            // Not `cargo run`, whose variables the program would pass on to its own builds.
+            cmd!(sh, "cargo build --release -p health-bench").run()?;
+            let bench = workspace::target(sh)?.join("release/health-bench");
+            Ok(cmd!(sh, "{bench} {arguments...}").run()?)
         }
         Task::Kubernetes(options) => kubernetes::run(sh, &options),
         Task::Servers => skipped::list_after(sh, || servers::run(sh)),

@@ -48,6 +48,12 @@ pub(crate) const LOST_TO_LOCK: Figure = figure(
     "",
 );
 
+pub(crate) const LOST_IN_STOPS: Figure = figure(
+    "`POST`s lost in 20 stops behind nginx ÷ plain axum",
+    0.2,
+    "×",
+);
+
 pub(crate) const CLEAN_CLONE: Figure = figure("`cargo test` from a clean clone", 7.0, "min");
 pub(crate) const CLEAN_BUILD: Figure =
     figure("probes and shutdown ÷ hand-written: build CPU", 2.0, "×");

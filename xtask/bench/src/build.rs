@@ -74,7 +74,7 @@ pub(crate) fn temporary_directory() -> Result<TempDir> {
     Ok(tempfile::tempdir_in(directory()?)?)
 }
 
-/// The cargo that has started this program.
+/// The cargo that has started xtask.
 pub(crate) fn cargo() -> Command {
     Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }

@@ -35,6 +35,13 @@ impl Connection {
         self.request(path, "")
     }
 
+    pub(crate) fn post(&mut self, path: &str, body: &str) -> Result<Response> {
+        let length = body.len();
+        self.send(&format!(
+            "POST {path} HTTP/1.1\r\nHost: a\r\nContent-Length: {length}\r\n\r\n{body}"
+        ))
+    }
+
     fn request(&mut self, path: &str, header: &str) -> Result<Response> {
         let host = self.stream.peer_addr()?;
         let request = format!(

@@ -15,6 +15,7 @@ mod etcd;
 mod haproxy;
 mod measure;
 mod meter;
+mod nginx;
 mod postgres;
 mod server;
 mod statistics;

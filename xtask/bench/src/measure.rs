@@ -21,6 +21,7 @@ mod ready;
 mod request;
 mod sigterm;
 mod steady;
+mod stops;
 mod streams;
 mod throttle;
 mod traffic;
@@ -35,6 +36,7 @@ pub(crate) type Measurement = (&'static str, &'static str, fn(&Table) -> Result<
 pub(crate) const ALL: &[Measurement] = &[
     ("peers", "peers", peers::run),
     ("peers", "outages", outages::run),
+    ("peers", "stops", stops::run),
     ("costs", "clean_clone", clean_clone::run),
     ("costs", "binary", binary::run),
     ("costs", "idle", idle::run),

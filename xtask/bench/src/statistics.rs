@@ -12,6 +12,12 @@ pub(crate) fn median(values: &[f64]) -> f64 {
     percentile(values, 50)
 }
 
+/// The smallest and the largest value, for the details of a row.
+pub(crate) fn range(values: &[f64]) -> String {
+    let [least, most] = [0, 100].map(|percent| percentile(values, percent));
+    format!("{least:.2} to {most:.2}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -13,7 +13,11 @@ use nix::sys::time::TimeValLike;
 
 use crate::budgets::{BINARY, CLEAN_BUILD, MEMORY};
 use crate::build;
+use crate::statistics::{median, range};
 use crate::table::Table;
+
+/// How often the two services are built in turn.
+const PAIRS: usize = 3;
 
 const MANIFEST: &str = r#"
 [workspace]
@@ -53,16 +57,20 @@ async fn main() -> Result<std::process::ExitCode, Box<dyn std::error::Error>> {
 
 pub(crate) fn run(table: &Table) -> Result<()> {
     let dependencies = OUR_DEPENDENCIES.replace("ROOT", &build::workspace().to_string_lossy());
-    let (time, size, memory) = measure(&dependencies, OURS)?;
-    let (base_time, base_size, base_memory) = measure("", HAND_WRITTEN)?;
+    let mut ratios = Vec::new();
+    let mut sizes = Vec::new();
+    let mut memories = Vec::new();
+    for _ in 0..PAIRS {
+        let (time, size, memory) = measure(&dependencies, OURS)?;
+        let (base_time, base_size, base_memory) = measure("", HAND_WRITTEN)?;
+        ratios.push(time / base_time);
+        sizes.push(size - base_size);
+        memories.push(memory - base_memory);
+    }
 
-    table.add(
-        CLEAN_BUILD,
-        time / base_time,
-        &format!("{time:.0} ÷ {base_time:.0} s"),
-    );
-    table.add(BINARY, size - base_size, "");
-    table.add(MEMORY, memory - base_memory, "");
+    table.add(CLEAN_BUILD, median(&ratios), &range(&ratios));
+    table.add(BINARY, median(&sizes), "");
+    table.add(MEMORY, median(&memories), &range(&memories));
     Ok(())
 }
 

@@ -17,17 +17,18 @@ use crate::build;
 use crate::client::{self, TIMEOUT};
 use crate::clock::{milliseconds, now, wait_for};
 use crate::server::Server;
+use crate::statistics::{median, range};
 use crate::table::Table;
 
 const SERVICES: [&str; 3] = ["hand-written", "healthkit", "ours"];
+/// How many floods of 1 s each service gets.
+const FLOODS: usize = 10;
 const PROBE_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) fn run(table: &Table) -> Result<()> {
     let program = &build::program("peer_service")?;
-    let limit = request_rate(&start(program, "constant")?)?;
-    table.add(PROBE_RATE, limit, "constant response");
     for name in SERVICES {
-        table.attempt(name, || flood(table, program, name, limit));
+        table.attempt(name, || flood(table, program, name));
     }
     scope(|threads| {
         for name in SERVICES {
@@ -48,10 +49,10 @@ fn queries(address: SocketAddr) -> Result<u32> {
     Ok(String::from_utf8(client::get(address, "/queries")?.body)?.parse()?)
 }
 
-/// Floods `/readyz` with wrk, and returns the requests per second.
+/// Floods `/readyz` with wrk for 1 s, and returns the requests per second.
 fn request_rate(service: &Server) -> Result<f64> {
     let url = format!("http://{}/readyz", service.address);
-    let arguments = ["--threads=1", "--connections=32", "--duration=10s", &url];
+    let arguments = ["--threads=1", "--connections=32", "--duration=1s", &url];
     let output = Command::new("wrk").args(arguments).output();
     let report = String::from_utf8(output.context("cannot run wrk")?.stdout)?;
     let has_failures = report.contains("Non-2xx") || report.contains("Socket errors");
@@ -61,14 +62,25 @@ fn request_rate(service: &Server) -> Result<f64> {
     Ok(rate.context("wrk reported no rate")?.trim().parse()?)
 }
 
-/// `limit` is the request rate of a constant response.
-fn flood(table: &Table, program: &Path, name: &str, limit: f64) -> Result<()> {
+/// Floods the service and a constant response in turn, so that both meet the same machine.
+fn flood(table: &Table, program: &Path, name: &str) -> Result<()> {
+    let constant = start(program, "constant")?;
     let service = start(program, name)?;
-    let before = queries(service.address)?;
-    let rate = request_rate(&service)?;
-    let caused = queries(service.address)? - before;
-    table.add(PROBE_RATE, rate, name);
-    table.add(PROBE_RATIO, rate / limit, name);
+    let mut rates = Vec::new();
+    let mut ratios = Vec::new();
+    let mut caused = 0;
+    for _ in 0..FLOODS {
+        let limit = request_rate(&constant)?;
+        let before = queries(service.address)?;
+        let rate = request_rate(&service)?;
+        caused += queries(service.address)? - before;
+        rates.push(rate);
+        ratios.push(rate / limit);
+    }
+
+    table.add(PROBE_RATE, median(&rates), name);
+    let details = format!("{name}; {}", range(&ratios));
+    table.add(PROBE_RATIO, median(&ratios), &details);
     table.add(PROBE_QUERIES, caused.into(), name);
     Ok(())
 }
