@@ -10,10 +10,11 @@ use std::convert::Infallible;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use axum::Router;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use axum::{Router, routing::get};
+use axum::routing::{any, get};
 use futures_util::{Stream, StreamExt, stream};
 use health_core::Health;
 use health_http::axum::Stop;
@@ -34,7 +35,8 @@ async fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     let app = Router::new()
         .route("/news", get(news))
         .route("/ticks", get(ticks))
-        .route("/echo", get(echo));
+        // HTTP/2 opens a WebSocket with `CONNECT`, which `get` would reject.
+        .route("/echo", any(echo));
     let listener = TcpListener::bind(address)
         .await
         .map_err(|error| format!("cannot listen: {error}"))?;

@@ -17,7 +17,7 @@ use axum::extract::State;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::response::sse::Event;
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{any, get};
 use futures_util::{StreamExt as _, stream};
 use health_core::{BoxError, Health};
 use health_http::HealthService;
@@ -44,7 +44,7 @@ mod worker {
     use tokio::sync::mpsc;
     use tokio::time::{Duration, sleep};
 
-    include!(concat!(env!("OUT_DIR"), "/ingest.rs"));
+    include!(concat!(env!("OUT_DIR"), "/closing_ingest.rs"));
 }
 
 type Jobs = mpsc::Sender<String>;
@@ -82,10 +82,10 @@ async fn main() -> Result<ExitCode, BoxError> {
     let app = Router::new()
         .route("/process", get(async || std::process::id().to_string()))
         .route("/events", get(events))
-        .route("/ws/one-task", get(one_task))
-        .route("/ws/two-tasks", get(two_tasks))
-        .route("/ws/pushing", get(pushing))
-        .with_state(state);
+        .route("/ws/two-tasks", any(two_tasks))
+        .route("/ws/pushing", any(pushing))
+        .with_state(state.clone())
+        .merge(guide::routes(state.jobs));
     let server = health_http::axum::serve(listener, app, &health);
     Ok(shutdown.serve(server).await.exit_process())
 }
@@ -96,10 +96,6 @@ async fn events(stop: Stop) -> impl IntoResponse {
         Ok(Event::default().data("price"))
     });
     events::ticker(stop, prices)
-}
-
-async fn one_task(State(app): State<App>, upgrade: WebSocketUpgrade, stop: Stop) -> Response {
-    guide::accept(upgrade, stop, app.jobs).await
 }
 
 async fn two_tasks(State(app): State<App>, upgrade: WebSocketUpgrade, stop: Stop) -> Response {

@@ -5,6 +5,7 @@
     clippy::duration_suboptimal_units,
     clippy::print_stdout,
     clippy::redundant_closure_for_method_calls,
+    clippy::unused_async,
     reason = "written as a user would, with the code of the guides"
 )]
 
@@ -26,6 +27,10 @@ mod batches {
     include!(concat!(env!("OUT_DIR"), "/batches.rs"));
 }
 
+mod billing {
+    include!(concat!(env!("OUT_DIR"), "/billing.rs"));
+}
+
 mod buffer {
     include!(concat!(env!("OUT_DIR"), "/buffer.rs"));
 }
@@ -39,7 +44,7 @@ mod retrying {
     use tokio::sync::mpsc;
     use tokio::time::{Duration, sleep};
 
-    include!(concat!(env!("OUT_DIR"), "/chained.rs"));
+    include!(concat!(env!("OUT_DIR"), "/ingest.rs"));
 }
 
 const WORKER_TIMEOUT: Duration = Duration::from_mins(1);
@@ -48,6 +53,7 @@ fn main() -> Result<ExitCode, BoxError> {
     match env::args().nth(1).as_deref() {
         Some("first-worker") => Ok(first_worker::run()?),
         Some("batches") => batches::run(),
+        Some("billing") => billing::run(),
         Some("buffer") => buffer::run(),
         Some("redis-list") => consume_list(),
         Some("kept-sender") => retry_with_kept_sender(),

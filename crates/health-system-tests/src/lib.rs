@@ -73,6 +73,10 @@ pub mod alertmanager_recipe {}
 #[cfg(doctest)]
 pub mod batches_recipe {}
 
+#[doc = include_str!("../../../docs/recipes/billed-streams.md")]
+#[cfg(doctest)]
+pub mod billed_streams_recipe {}
+
 #[doc = include_str!("../../../docs/recipes/chat.md")]
 #[cfg(doctest)]
 pub mod chat_recipe {}

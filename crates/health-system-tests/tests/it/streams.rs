@@ -5,12 +5,26 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use axum::body::Bytes;
+use axum::http::Request;
+use h2::ext::Protocol;
 use health_testkit::harness::WAIT_LIMIT;
+use tokio::net::TcpListener;
 
 use crate::process::{Node, binary, read_until};
 
 pub(crate) const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
                        sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
+
+#[allow(
+    clippy::disallowed_methods,
+    clippy::print_stdout,
+    clippy::unused_async,
+    reason = "written as a user would"
+)]
+mod guide {
+    include!(concat!(env!("OUT_DIR"), "/socket_routes.rs"));
+}
 
 fn start_with_log(log: &Path) -> Node {
     let mut command = Command::new("sh");
@@ -75,4 +89,38 @@ fn a_websocket_ends_with_a_close_frame_and_handles_a_message_that_crosses_it() {
     assert_eq!(service.end().0.code(), Some(0));
     let log = std::fs::read_to_string(log).unwrap();
     assert!(log.contains("crossed"), "{log}");
+}
+
+#[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "the task ends with the test")]
+async fn the_sockets_of_the_example_and_the_guide_open_in_http2() {
+    let example = Node::start_example("streams", &["127.0.0.1:0"]);
+    let address = example.address.strip_prefix("http://").unwrap();
+    assert_eq!(reply_in_http2(address, "/echo").await, "\x02hi");
+
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    tokio::spawn(axum::serve(listener, guide::routes()).into_future());
+    assert_eq!(reply_in_http2(&address, "/ws").await, "\x02ok");
+}
+
+/// Opens a WebSocket as a browser does in HTTP/2, and sends `hi`. Returns the length and the text of
+/// the reply.
+#[expect(clippy::disallowed_methods, reason = "the task ends with the test")]
+async fn reply_in_http2(address: &str, path: &str) -> Bytes {
+    let stream = tokio::net::TcpStream::connect(address).await.unwrap();
+    let (mut client, connection) = h2::client::handshake(stream).await.unwrap();
+    tokio::spawn(connection);
+    let request = Request::connect(format!("http://a{path}"))
+        .extension(Protocol::from_static("websocket"))
+        .header("sec-websocket-version", "13");
+    let request = request.body(()).unwrap();
+    let (response, mut frames) = client.send_request(request, false).unwrap();
+    let response = response.await.unwrap();
+    assert_eq!(response.status(), 200);
+
+    let frame = Bytes::from_static(b"\x81\x82\0\0\0\0hi");
+    frames.send_data(frame, false).unwrap();
+    let reply = response.into_body().data().await.unwrap().unwrap();
+    reply.slice(1..)
 }

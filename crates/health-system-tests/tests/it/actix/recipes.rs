@@ -1,6 +1,9 @@
 //! Runs the actix-web code of `docs/recipes/actix-websockets.md` and
 //! `docs/recipes/health-handler.md`.
 
+use std::sync::Mutex;
+use std::time::Duration;
+
 use actix_cors::Cors;
 use actix_web::http::header::ACCESS_CONTROL_ALLOW_ORIGIN;
 use actix_web::test::{TestRequest, call_service, init_service, read_body};
@@ -17,13 +20,19 @@ mod handler {
     include!(concat!(env!("OUT_DIR"), "/healthcheck.rs"));
 }
 
-#[expect(clippy::print_stdout, reason = "it stands for storing a message")]
+#[expect(clippy::disallowed_methods, reason = "a service may read the clock")]
 mod sockets {
     include!(concat!(env!("OUT_DIR"), "/actix_socket.rs"));
 }
 
+static STORED: Mutex<Vec<String>> = Mutex::new(Vec::new());
+
+fn store(text: &str) {
+    STORED.lock().unwrap().push(text.to_owned());
+}
+
 #[tokio::test]
-async fn a_stopping_server_closes_its_websockets_and_refuses_new_ones() {
+async fn a_stopping_server_closes_its_websockets_without_a_loss_and_refuses_new_ones() {
     let (health, shutdown) = node();
     let shutdown = shutdown.install().unwrap();
     // The slow request runs while this has a receiver and is `false`.
@@ -59,13 +68,17 @@ async fn a_stopping_server_closes_its_websockets_and_refuses_new_ones() {
         shutdown.request("test");
         // A close frame with the code 1012, for a restart.
         assert_eq!(socket.read_u32().await.unwrap(), 0x8802_03f4);
-        drop(socket);
+        // This message is on its way for 200 ms. The client never sends its close frame.
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        let _ = socket.write_all(b"\x81\x87\0\0\0\0crossed").await;
         expect(send(address, "GET /ws", UPGRADE).await, "503 Service").await;
         release.send_replace(true);
         expect(request, "done").await;
+        socket
     };
-    let (report, ()) = tokio::join!(shutdown.run(), clients);
+    let (report, _silent) = tokio::join!(shutdown.run(), clients);
     assert_eq!(report.exit_code(), 0, "{report}");
+    assert_eq!(*STORED.lock().unwrap(), ["job", "crossed"]);
 }
 
 #[tokio::test]

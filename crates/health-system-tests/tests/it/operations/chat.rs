@@ -23,7 +23,7 @@ use super::{haproxy, nginx};
 use crate::examples::Example;
 use crate::process::{Directory, binary, ended, signal, until};
 
-const HANDLERS: [&str; 2] = ["/ws/one-task", "/ws/two-tasks"];
+const HANDLERS: [&str; 2] = ["/ws", "/ws/two-tasks"];
 const CLIENTS: usize = 8;
 const DELAY: Duration = Duration::from_millis(40);
 const PAUSE_BETWEEN_MESSAGES: Duration = Duration::from_millis(10);

@@ -108,6 +108,32 @@ pub(super) async fn connect_tls(
     connector.connect(name, stream).await.unwrap()
 }
 
+/// Stands for a flood: the queue of its port never becomes empty.
+struct Flooded;
+
+impl Listener for Flooded {
+    type Io = tokio::io::Empty;
+    type Addr = ();
+
+    async fn accept(&mut self) -> (Self::Io, ()) {
+        tokio::task::consume_budget().await;
+        (tokio::io::empty(), ())
+    }
+
+    fn local_addr(&self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_flood_of_connections_does_not_keep_the_port_open() {
+    let (health, shutdown) = node();
+    let server = health_http::axum::serve(Flooded, Router::new(), &health);
+    shutdown.request("test");
+    let report = shutdown.serve(server).await;
+    assert_eq!(report.exit_code(), 0, "{report}");
+}
+
 #[tokio::test]
 async fn axum_gives_the_address_of_a_client_of_a_tls_listener() {
     let (health, shutdown) = node();
