@@ -28,6 +28,10 @@ pub trait RouterExt: sealed::Sealed {
     /// Use it for a router that [`serve`] does not run: in a test, on a separate port, or in a
     /// service without `health-shutdown`. `endpoints` is the same as for `serve`.
     ///
+    /// If the service handles signals itself, call `Health::begin_shutdown` at the signal, and
+    /// `Health::close_streams` when the server stops. Otherwise axum waits forever for open event
+    /// streams. For the same reason, call `close_streams` on any second `Health` of the application.
+    ///
     /// Call this last, after the routes, the layers and the `fallback`. Like [`Router::layer`], it
     /// drains only the routes that the router already has. The router's existing layers, such as
     /// authentication, do not apply to the health endpoints. `with_state` may come before or after

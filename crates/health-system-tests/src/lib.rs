@@ -49,6 +49,14 @@ pub mod readiness_budget {}
 #[cfg(doctest)]
 pub mod shutdown {}
 
+#[doc = include_str!("../../../docs/streams.md")]
+#[cfg(doctest)]
+pub mod streams {}
+
+#[doc = include_str!("../../../docs/testing.md")]
+#[cfg(doctest)]
+pub mod testing {}
+
 #[doc = include_str!("../../../docs/tonic.md")]
 #[cfg(doctest)]
 pub mod tonic {}

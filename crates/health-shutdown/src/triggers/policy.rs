@@ -22,7 +22,7 @@ const DEFAULT_VETO_TIMEOUT: Duration = Duration::from_secs(30);
 /// that is only waiting for its first data, such as the replication lag. It never covers the checks
 /// of a cluster's shared configuration, which a restart cannot repair.
 ///
-/// The policy is suspended during maintenance, and until all [startup
+/// Workers keep taking jobs while a check fails. The policy is suspended during maintenance, and until all [startup
 /// tasks](crate::Shutdown::spawn_startup) have ended. Afterwards, a check must fail for the whole
 /// time again. A worker or startup task that fails during a suspension still shuts the service
 /// down.
