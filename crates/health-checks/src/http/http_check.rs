@@ -40,7 +40,7 @@ const MAX_BODY_BYTES: usize = 64 << 20;
 /// By default, the check is healthy if the status code is 200 to 299, with two exceptions:
 ///
 /// - The body is a JSON object whose top-level `status` is `down`, `out_of_service`, `fail`,
-///   `error` or `unhealthy`, in upper or lower case.
+///   `error`, `red` (Elasticsearch) or `unhealthy`, in upper or lower case.
 /// - The [service's client](Self::with_client) was redirected to another origin, such as that of a
 ///   login page. An upgrade to HTTPS on the same host is accepted, unless it names another port.
 ///

@@ -6,9 +6,16 @@ use health_core::integration::text::BYTE_ORDER_MARK;
 use serde::Deserializer as _;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 
-/// The statuses that mean a failure in Spring Boot Actuator, MicroProfile Health, the IETF draft
-/// and our own format.
-const FAILURES: [&str; 5] = ["down", "out_of_service", "fail", "error", "unhealthy"];
+/// The statuses that mean a failure in Spring Boot Actuator, MicroProfile Health, the IETF draft,
+/// Elasticsearch and our own format.
+const FAILURES: [&str; 6] = [
+    "down",
+    "out_of_service",
+    "fail",
+    "error",
+    "red",
+    "unhealthy",
+];
 
 /// The top-level `status` of a JSON object, if it means a failure. The body may be truncated after
 /// that field.
@@ -59,6 +66,9 @@ mod tests {
             (r#"{"db":{"status":"DOWN"},"status":"UP"}"#, None),
             (r#"{"db":{"status":"DOWN"}}"#, None),
             (r#"[{"status":"DOWN"}]"#, None),
+            (r#"{"cluster_name":"shop","status":"red"}"#, Some("red")),
+            (r#"{"cluster_name":"shop","status":"yellow"}"#, None),
+            (r#"{"status":"redirected"}"#, None),
             (r#"{"status":"warn"}"#, None),
             (r#"{"status":"downloading"}"#, None),
             (r#"{"status":"down"#, None),

@@ -124,6 +124,27 @@ async fn a_reported_failure_is_unhealthy_unless_an_expectation_is_set() {
 }
 
 #[tokio::test]
+async fn only_a_red_elasticsearch_cluster_is_unhealthy() {
+    let server = nginx::plain(
+        r#"location /_cluster/health {
+               return 200 '{"cluster_name":"shop","status":"$args","timed_out":false}';
+           }"#,
+    );
+    let cluster = |status| http(server.port, &format!("/_cluster/health?{status}"));
+
+    let state = run_once(cluster("red")).await;
+    assert_unhealthy(&state, "returned 200, but reports the status `red`");
+
+    for check in [
+        cluster("green"),
+        cluster("yellow"),
+        cluster("red").expect_status(200),
+    ] {
+        assert_healthy(&run_once(check).await);
+    }
+}
+
+#[tokio::test]
 async fn all_requirements_apply_together() {
     let port = raw::serve_text(
         "HTTP/1.1 200 OK\r\nx-role: cache\r\nx-role: primary\r\ncontent-length: 6\r\n\r\ndb: ok",
