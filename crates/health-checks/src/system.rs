@@ -7,6 +7,7 @@ mod cpu_load;
 mod cpu_usage;
 mod descriptors;
 mod disk;
+mod huge_pages;
 mod memory;
 mod mount;
 mod mountinfo;
