@@ -35,6 +35,10 @@ const MAX_DAYS: f64 = 3650.0;
 /// server's certificate is not valid for the name or the time. With [`Tls::not_verified`] it is at
 /// best degraded. Revocation is not checked.
 ///
+/// If a certificate is renewed with fewer than 21 days left, lower the
+/// [limits](Self::lower_limits). `CloudNativePG` renews with 7 of 90 days left, so use
+/// `lower_limits(5.0, 3.0)` there.
+///
 /// The whole chain counts: the server's certificate, the intermediate ones that it needs, and the
 /// trusted root. With [`Tls::with_config`] and [`Tls::not_verified`], the roots are not known; then
 /// only the server's certificate and that of its issuer count.

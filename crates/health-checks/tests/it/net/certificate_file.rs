@@ -41,6 +41,33 @@ async fn each_run_reads_the_file_again() {
 }
 
 #[tokio::test]
+async fn the_documented_limits_for_cloudnativepg_warn_only_of_a_missed_renewal() {
+    let rustdoc = include_str!("../../../src/http/certificate_check.rs");
+    let (_, advice) = rustdoc.split_once("CloudNativePG").unwrap();
+    let (_, limits) = advice.split_once("lower_limits(").unwrap();
+    let mut limits = limits
+        .split([',', ')'])
+        .map(|days| days.trim().parse().unwrap());
+    let degraded = limits.next().unwrap();
+    let unhealthy = limits.next().unwrap();
+
+    for (days, status) in [
+        (7, CheckStatus::Healthy),
+        (6, CheckStatus::Healthy),
+        (4, CheckStatus::Degraded),
+        (2, CheckStatus::Unhealthy),
+    ] {
+        let file = NamedTempFile::new().unwrap();
+        fs::write(&file, Authority::new().issue("shop-rw", days).certificate).unwrap();
+        let check = || CertificateCheck::from_file(file.path());
+
+        let state = run_once(check().lower_limits(degraded, unhealthy)).await;
+        assert_eq!(state.status(), status, "{state:?}");
+        assert!(!run_once(check()).await.is_healthy(), "{days} days");
+    }
+}
+
+#[tokio::test]
 async fn a_key_is_ignored_wherever_it_is() {
     let Identity { certificate, key } = Authority::new().issue("shop", 80);
     let traditional = key.replace("PRIVATE", "EC PRIVATE");
