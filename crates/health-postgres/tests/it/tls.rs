@@ -331,14 +331,18 @@ async fn compare_extensions_with_psql(path: &Path) {
         let url = address("app", server.port).replace("127.0.0.1", "localhost");
         let url = |query: &str| format!("{url}?gssencmode=disable&{query}");
 
-        for query in ["sslmode=allow", "sslmode=prefer", "sslmode=require"] {
+        let named_root = format!("sslmode=require&sslrootcert={}", path.display());
+        for query in [
+            "sslmode=allow",
+            "sslmode=prefer",
+            "sslmode=require",
+            "sslmode=verify-ca",
+            &named_root,
+        ] {
             assert!(compare_with_psql(&url(query), extension).await.is_some());
         }
 
-        let named_root = format!("sslmode=require&sslrootcert={}", path.display());
-        for query in ["sslmode=verify-ca", "sslmode=verify-full", &named_root] {
-            assert_each(&url(query), Err(error)).await;
-        }
+        assert_each(&url("sslmode=verify-full"), Err(error)).await;
         postgres::end(server);
     }
 }

@@ -22,6 +22,8 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use super::{assert_each, compare_with_psql, start};
 
+mod root_crl;
+
 /// That of Debian 12. A newer server on `PATH` brings a release that issues neither X.509 version 1
 /// nor an expired certificate.
 const OPENSSL: &str = "/usr/bin/openssl";
@@ -101,12 +103,23 @@ async fn serve(identity: &Identity) -> Server {
     start(identity, &Authority::new().root).await
 }
 
+/// The `require` mode, with `root.crt` as its `sslrootcert`.
+fn require_named_root() -> String {
+    format!("require&sslrootcert={}", root_crt().display())
+}
+
 /// Asserts that psql and the check both connect, or are both refused, with each `root.crt`.
 async fn assert_like_psql(case: &str, identity: &Identity, files: &[(&[&Identity], bool)]) {
     let server = serve(identity).await;
     for (index, (roots, connects)) in files.iter().enumerate() {
         trust(roots);
-        for mode in ["require", "prefer", "allow"] {
+        for mode in [
+            "require",
+            "prefer",
+            "allow",
+            "verify-ca",
+            &require_named_root(),
+        ] {
             let case = format!("{case}, file {index}, {mode}");
             let tls = compare_with_psql(&url(server.port, mode), &case).await;
             assert_eq!(tls.is_some(), *connects, "{case}");
