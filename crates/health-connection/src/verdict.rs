@@ -37,7 +37,9 @@ pub(crate) struct Excuses {
     pub(crate) rejection: bool,
 }
 
-/// What a run was waiting for. It selects the pings, and has no part in the verdict.
+/// What a run was waiting for. It selects the pings, and how the next run proceeds: after
+/// [`Queue`](Self::Queue) that run may hold back its query, and after [`Login`](Self::Login) a ping
+/// may end it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
     /// The server responds, so the pool is full or its connections are silent.
