@@ -25,6 +25,8 @@ pub mod cluster;
 pub mod conformance;
 #[cfg(feature = "faults")]
 pub mod faults;
+#[cfg(unix)]
+pub mod haproxy;
 pub mod harness;
 pub mod input;
 #[cfg(feature = "lag")]

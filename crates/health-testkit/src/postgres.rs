@@ -116,9 +116,16 @@ pub fn start_pooler(server: &Server) -> Server {
 
 /// Like [`start_pooler`], in front of whatever listens on the `upstream` port.
 pub fn start_pooler_for(upstream: u16) -> Server {
+    start_pooler_with(upstream, "app", "")
+}
+
+/// Like [`start_pooler_for`], with only `user` in its `auth_file`, and with further `settings`.
+pub fn start_pooler_with(upstream: u16, user: &str, settings: &str) -> Server {
+    let login = format!("\"{user}\" \"{PASSWORD}\"\n");
+    let settings = settings.to_owned();
     Server::start(move |directory, port| {
         let users = directory.join("users");
-        std::fs::write(&users, format!("\"app\" \"{PASSWORD}\"\n")).unwrap();
+        std::fs::write(&users, &login).unwrap();
         let settings = format!(
             "[databases]\n\
              service = host=127.0.0.1 port={upstream}\n\
@@ -130,7 +137,8 @@ pub fn start_pooler_for(upstream: u16) -> Server {
              auth_file = {}\n\
              admin_users = app\n\
              pool_mode = transaction\n\
-             ignore_startup_parameters = extra_float_digits\n",
+             ignore_startup_parameters = extra_float_digits\n\
+             {settings}\n",
             users.display()
         );
         let path = directory.join("pgbouncer.ini");

@@ -7,9 +7,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use health_core::{CheckExt, CheckState, CheckStatus};
 use health_postgres::{ConnectionSource, PostgresCheck};
+use health_testkit::haproxy;
 use health_testkit::harness::{Monitored, WAIT_LIMIT, pass};
 use health_testkit::outage::full_pools_survive_rejected_logins;
-use health_testkit::postgres::{self, address, start_pooler};
+use health_testkit::postgres::{self, address, start_pooler, start_pooler_for};
 use health_testkit::proxy::Proxy;
 use health_testkit::server::Server;
 use health_testkit::warnings::rejected_logins_only_degrade;
@@ -132,6 +133,46 @@ async fn a_stopped_server_fails_the_first_run() {
     full_pools_fail_at_once(&pooler, async { postgres::end(server) }).await;
 }
 
+/// The pooler queues the first run's query outside of the pool, and never reports the outage to it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_server_behind_haproxy_fails_the_run_after_its_retries() {
+    let mut server = start_without_password().await;
+    let haproxy = haproxy::start(server.port);
+    let pooler = start_pooler_for(haproxy.port);
+    let address = address("app", pooler.port);
+    let pool = deadpool(&address, 1);
+    let check = PostgresCheck::new(pool.clone()).progress_timeout(HOUR);
+    let check = check.interval(HOUR).timeout(Duration::from_secs(2));
+    let check = Monitored::start(check.thresholds(1, 1));
+    check.run_until("a response", CheckState::is_healthy).await;
+
+    let _taken = pool.get().await.unwrap();
+    server.kill();
+    // HAProxy closes the pooler's connections a moment later.
+    let console = console(&pooler).await;
+    let is_row = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::Row(_));
+    let all_are_closed = async {
+        while console
+            .simple_query("SHOW SERVERS")
+            .await
+            .unwrap()
+            .iter()
+            .any(is_row)
+        {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(WAIT_LIMIT, all_are_closed).await.unwrap();
+    check.run_now().await;
+
+    timeout(WAIT_LIMIT, until_outage_is_reported(&address))
+        .await
+        .unwrap();
+    let state = check.run_now().await;
+    assert_eq!(state.status(), CheckStatus::Unhealthy, "{state:?}");
+    check.stop().await;
+}
+
 /// The default size of the pooler's own pool.
 const SERVER_CONNECTIONS: i64 = 20;
 const QUEUED: &str = "keeps queries waiting";
@@ -250,8 +291,10 @@ async fn runs_do_not_fill_the_queue_with_abandoned_queries() {
 
     let requests = lock_table(&server, &admin, &pooler).await;
     until_all(&pools, CheckStatus::Degraded).await;
-    // By the end of this run, each pool's ping is in the queue.
-    join_all(pools.iter().map(Monitored::run_now)).await;
+    // By the end of these runs, each pool's ping and both of its outside queries are in the queue.
+    for _ in 0..2 {
+        join_all(pools.iter().map(Monitored::run_now)).await;
+    }
     let before = waiting_clients(&console).await;
     for _ in 0..2 {
         for state in join_all(pools.iter().map(Monitored::run_now)).await {

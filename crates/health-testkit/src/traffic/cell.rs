@@ -90,6 +90,11 @@ pub enum Path {
     /// As `PgBouncer`, but five replicas share its 100 clients. At the end of the event, three more
     /// must be able to fill their pools.
     CrowdedPgBouncer,
+    /// As `PgBouncer`, but the pools of seven replicas can take 70 of its 100 clients. At the end
+    /// of the event, one more client must be able to log in.
+    PackedPgBouncer,
+    /// As `PgBouncer`, with HAProxy between the pooler and the server, as is usual with Patroni.
+    PgBouncerAndHaproxy,
     /// As `PgBouncer`, with `target_session_attrs=read-write` in the address that the check uses.
     ReadWritePgBouncer,
     /// As `ReadWritePgBouncer`, with a check that is declared to be behind a pooler.
@@ -118,6 +123,7 @@ impl Path {
     pub(super) fn replicas(self) -> u32 {
         match self {
             Self::CrowdedPgBouncer => 5,
+            Self::PackedPgBouncer => 7,
             _ if self.has_pooler() => 3,
             _ => 1,
         }

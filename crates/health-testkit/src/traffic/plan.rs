@@ -20,7 +20,7 @@ const SCALED: [(Load, Event); 7] = [
 
 /// The cells that the matrix has besides the pairs and [`SCALED`], for each client with which they
 /// make sense.
-const COMBINATIONS: [(Path, Load, Event); 23] = [
+const COMBINATIONS: [(Path, Load, Event); 27] = [
     // The pooler's queue looks the same whether its server is busy, dead or silent.
     (Path::PgBouncer, Load::Busy, Event::TableLock),
     (Path::PgBouncer, Load::Overloaded, Event::TableLock),
@@ -28,6 +28,11 @@ const COMBINATIONS: [(Path, Load, Event); 23] = [
     (Path::PgBouncer, Load::Busy, Event::BlackHole),
     // The pooler counts each abandoned query as a client.
     (Path::CrowdedPgBouncer, Load::Busy, Event::TableLock),
+    (Path::PackedPgBouncer, Load::Busy, Event::TableLock),
+    // The pooler queues queries while HAProxy retries, and reports the outage only to later ones.
+    (Path::PgBouncerAndHaproxy, Load::Idle, Event::Kill),
+    (Path::PgBouncerAndHaproxy, Load::Busy, Event::Kill),
+    (Path::PgBouncerAndHaproxy, Load::Overloaded, Event::Kill),
     // The query for the server's role waits in the pooler, before the login is complete.
     (Path::ReadWritePgBouncer, Load::Busy, Event::TableLock),
     (Path::DeclaredPgBouncer, Load::Busy, Event::TableLock),
@@ -60,8 +65,10 @@ fn makes_sense(cell: Cell) -> bool {
     let is_path_possible = match cell.path {
         Path::Direct => true,
         Path::Slow | Path::SlowLogin => !server.announces_addresses(),
-        Path::PgBouncer => server == ServerKind::Postgres,
-        Path::CrowdedPgBouncer => server == ServerKind::Postgres && kind == ClientKind::Pool,
+        Path::PgBouncer | Path::PgBouncerAndHaproxy => server == ServerKind::Postgres,
+        Path::CrowdedPgBouncer | Path::PackedPgBouncer => {
+            server == ServerKind::Postgres && kind == ClientKind::Pool
+        }
         // sqlx has no such parameter.
         Path::ReadWritePgBouncer => server == ServerKind::Postgres && name != "sqlx",
         Path::DeclaredPgBouncer => server == ServerKind::Postgres && name == "deadpool",

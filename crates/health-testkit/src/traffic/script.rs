@@ -16,6 +16,7 @@ use super::limits::limits;
 use super::link::{Delay, Link};
 use super::oracle::Timeline;
 use super::replica::{Node, Replica};
+use crate::haproxy;
 use crate::server::Server;
 
 /// The longest wait for requests to succeed, or for a new node to become ready, in seconds.
@@ -117,6 +118,7 @@ async fn play<C: Client>(
 
     let refused_logins = match cell.path {
         Path::CrowdedPgBouncer => start_newcomers::<C>(setup).await,
+        Path::PackedPgBouncer => usize::from(C::connect(setup).await.acquire().await.is_err()),
         _ => 0,
     };
     drop(taken);
@@ -188,6 +190,7 @@ pub(super) fn duration(cell: Cell, clock: Clock) -> f64 {
 struct Environment<B> {
     backend: B,
     link: Option<Link>,
+    haproxy: Option<Server>,
     pooler: Option<Server>,
 }
 
@@ -200,6 +203,7 @@ impl<B: Backend> Environment<B> {
         let mut environment = Self {
             backend: B::start(cell).await,
             link: None,
+            haproxy: None,
             pooler: None,
         };
         let affects_network = matches!(
@@ -219,6 +223,9 @@ impl<B: Backend> Environment<B> {
             };
             environment.link = Some(Link::start(environment.port(), delay).await);
         }
+        if cell.path == Path::PgBouncerAndHaproxy {
+            environment.haproxy = Some(haproxy::start(environment.port()));
+        }
         if cell.path.has_pooler() {
             environment.pooler = Some(B::start_pooler(environment.port()).unwrap());
         }
@@ -227,8 +234,8 @@ impl<B: Backend> Environment<B> {
 
     /// The port to which the service connects.
     fn port(&self) -> u16 {
-        match (&self.pooler, &self.link) {
-            (Some(pooler), _) => pooler.port,
+        match (self.pooler.as_ref().or(self.haproxy.as_ref()), &self.link) {
+            (Some(proxy), _) => proxy.port,
             (None, Some(link)) => link.port,
             (None, None) => self.backend.port(),
         }
