@@ -71,7 +71,8 @@ impl ConnectionSource {
     /// the exit of the process.
     ///
     /// With diesel, the closure gets a connection and returns
-    /// `Ok(dsl::sql::<Text>(sql).load(&mut connection)?)`.
+    /// `Ok(dsl::sql::<Text>(sql).load(&mut connection)?)`. A check of a closure fails while the
+    /// pool is full, so make it critical only on a separate pool.
     pub fn from_blocking_fn<P, F>(pool: P, query: F) -> Self
     where
         P: Send + Sync + 'static,
