@@ -119,6 +119,7 @@ async fn exchange_with_store(shared: &Shared, budgets: &Budgets<'_>, mut heartbe
     let interval = shared.timings.interval;
     loop {
         let reads_all = budgets.take_read_request();
+        guard::end_waits_of_recovered_checks(shared);
         let (me, source) = heartbeats.exchange(shared, reads_all).await;
         #[cfg(feature = "config")]
         shared.wake_config.notify_one();

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use super::chain::{Action, AuditKey};
 use super::desired::Maintenance;
-use crate::shared::Shared;
+use crate::membership::member::MemberId;
 
 /// How many actions may wait for the store.
 const MAX_QUEUED: usize = 1024;
@@ -73,19 +73,24 @@ impl Admin {
         self.wake_audit.notify_one();
         self.wake_reconciler.notify_one();
     }
-}
 
-impl Shared {
     /// Shows an action on the page and queues it for the store, without a line in the log.
-    pub(crate) fn enqueue_audit(&self, who: &str, what: &str, result: &str, summary: &Summary) {
-        let unix_ms = self.clock.unix_ms();
-        let mut actions = self.admin.actions();
+    pub(crate) fn enqueue_audit(
+        &self,
+        me: &MemberId,
+        unix_ms: u64,
+        who: &str,
+        what: &str,
+        result: &str,
+        summary: &Summary,
+    ) {
+        let mut actions = self.actions();
         actions.ids += 1;
         let action = Action {
             // Unique in the cluster.
-            id: format!("{}-{}", self.me.incarnation, actions.ids),
+            id: format!("{}-{}", me.incarnation, actions.ids),
             unix_ms,
-            member: self.me.name.clone(),
+            member: me.name.clone(),
             who: truncate(who, MAX_TEXT).to_owned(),
             what: truncate(what, MAX_TEXT).to_owned(),
             result: truncate(result, MAX_TEXT).to_owned(),
@@ -95,9 +100,9 @@ impl Shared {
         actions.recent.truncate(RECENT);
         if actions.queued.len() == MAX_QUEUED {
             actions.dropped += 1;
-        } else if !self.admin.keys.is_empty() {
+        } else if !self.keys.is_empty() {
             actions.queued.push_back(action);
-            self.admin.wake_audit.notify_one();
+            self.wake_audit.notify_one();
         }
     }
 }

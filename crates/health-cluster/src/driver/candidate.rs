@@ -194,7 +194,10 @@ impl Callbacks for Candidate<'_> {
                 let result = format!("became the leader in epoch {epoch}");
                 let summary =
                     Summary::of_member("leader-change", &shared.me.name).with_outcome(&result);
-                shared.enqueue_audit(&shared.me.name, "leader-change", &result, &summary);
+                let me = &shared.me;
+                let unix_ms = shared.clock.unix_ms();
+                let admin = &shared.admin;
+                admin.enqueue_audit(me, unix_ms, &me.name, "leader-change", &result, &summary);
             }
         }
         self.check.report();

@@ -9,7 +9,6 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::guard::end_waits_of_recovered_checks;
 use crate::membership::aggregates::Aggregates;
 use crate::membership::member::{Heartbeat, Member};
 use crate::membership::member_list::{Source, SummaryEntry};
@@ -61,7 +60,6 @@ impl Heartbeats {
         shared: &Shared,
         reads_all: bool,
     ) -> (Member, Option<Source>) {
-        end_waits_of_recovered_checks(shared);
         let me = shared.next_heartbeat();
         let result = async {
             self.write(shared, &me).await?;
