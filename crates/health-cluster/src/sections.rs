@@ -20,8 +20,9 @@ pub(crate) fn all(shared: &Shared) -> Vec<Section> {
     let has_failing_job = jobs
         .values()
         .any(|job| job.state.describe_problem().is_some());
-    let members = state.members.iter().cloned();
-    let members = members.map(|member| member_row(member, leader, has_failing_job));
+    let members = state.members.iter();
+    let members =
+        members.map(|member| member_row(member.clone(), state.leads(member), has_failing_job));
     let now_ms = shared.clock.unix_ms();
     let jobs = jobs
         .iter()
@@ -55,7 +56,7 @@ fn doubt_about_jobs(state: &ClusterState) -> Option<String> {
         return Some(NO_LEADER.to_owned());
     };
     let mut members = state.members.iter();
-    let is_seen = members.any(|member| member.id == *leader && member.is_present());
+    let is_seen = members.any(|member| state.leads(member) && member.is_present());
     (!is_seen).then(|| format!("the status of the leader `{leader}` is unknown"))
 }
 
@@ -67,8 +68,7 @@ fn incident_row(incident: Incident) -> Row {
         .field("began", Field::Time(incident.since))
 }
 
-fn member_row(member: Member, leader: Option<&String>, has_failing_job: bool) -> Row {
-    let is_leader = leader == Some(&member.id);
+fn member_row(member: Member, is_leader: bool, has_failing_job: bool) -> Row {
     let mut row = Row::new(&member.id)
         .status(member.status)
         .message(member_message(&member, has_failing_job));

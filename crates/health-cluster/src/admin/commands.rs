@@ -90,7 +90,7 @@ async fn members(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
     let state = shared.cluster_state();
     let rows = state.members.iter().map(|member| {
         json!({
-            "member": member.id, "leader": state.leader.as_ref() == Some(&member.id), "status": member.status,
+            "member": member.id, "leader": state.leads(member), "status": member.status,
             "ready": member.readiness(), "version": member.version, "maintenance": member.maintenance,
             "until": member.maintenance_end().map(Timestamp), "failing": member.failing,
             "jobs": member.jobs.keys().collect::<Vec<_>>(), "seen": member.seen.map(|seen| seen.as_secs()),
@@ -169,18 +169,19 @@ fn describe(member: &Member, setting: &Maintenance) -> Result<Value, String> {
 
 async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
     let lease = store(&shared).get::<LeaseRecord>(keys::LEADER).await;
-    let (leader, epoch) = lease
+    let (holder, epoch) = lease
         .map_err(store_failed)?
-        .and_then(|(_, lease)| Some((lease.leader?.name, lease.epoch)))
+        .and_then(|(_, lease)| Some((lease.leader?, lease.epoch)))
         .ok_or("the cluster has no leader at the moment")?;
+    let leader = &holder.name;
 
     change(&shared, |desired, members| {
         // A job that the successor lacks would stop running.
-        let leading = members.iter().filter(|member| member.id == leader);
+        let leading = members.iter().filter(|member| member.member_id() == holder);
         let jobs = leading.flat_map(|member| member.jobs.keys());
         let mut candidates = members.to_vec();
         candidates.retain(|member| jobs.clone().all(|job| member.jobs.contains_key(job)));
-        if !desired.has_substitute(&leader, &candidates) {
+        if !desired.has_substitute(leader, &candidates) {
             return Err(format!(
                 "no other member is ready and has all the jobs of `{leader}`"
             ));
@@ -194,7 +195,7 @@ async fn step_down(shared: Arc<Shared>, _: Value) -> Result<Value, String> {
         shared.lock().leader().filter(|(_, later)| *later > epoch)
     });
     match successor.await {
-        Some((name, epoch)) if name != leader => Ok(json!({ "leader": name, "epoch": epoch })),
+        Some((name, epoch)) if name != *leader => Ok(json!({ "leader": name, "epoch": epoch })),
         _ => Err(format!(
             "`{leader}` was asked to step down in epoch {epoch}, but no other member has taken over yet; \
              its jobs may still be running"

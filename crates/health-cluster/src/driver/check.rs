@@ -48,8 +48,8 @@ impl<'a> ClusterCheck<'a> {
 
         let mut state = self.shared.lock();
         let now = self.shared.clock.now();
-        let (leader, epoch) = state.leader().unzip();
-        if leader.is_some() {
+        let (leader, epoch) = state.shown_leader(now).unzip();
+        if state.leader_id().is_some() {
             self.leader_known_at = now;
             self.failure = None;
         }

@@ -201,6 +201,12 @@ impl MemberList {
         })
     }
 
+    /// Whether `id` is another process that is replaced.
+    pub(crate) fn has_successor(&self, id: &MemberId) -> bool {
+        let entry = self.others.get(id);
+        entry.is_some_and(|entry| self.is_replaced(id, entry))
+    }
+
     /// The other processes with this name.
     fn named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Entry> {
         let first = MemberId {
