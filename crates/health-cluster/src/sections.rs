@@ -161,9 +161,11 @@ fn job_row(name: &str, job: &JobStatus, doubt: Option<&str>, now_ms: u64) -> Row
     let Some(rounds) = &job.state.rounds else {
         return row;
     };
-    if let Some(at) = rounds.succeeded_ms {
-        row = row.field("last success", Field::Time(clock::system_time(at)));
-    }
+    let succeeded = rounds.succeeded_ms.map(clock::system_time);
+    row = row.field(
+        "last success",
+        succeeded.map_or_else(|| text("never"), Field::Time),
+    );
     // Without a leader, or with a problem other than that of its rounds, the job does not follow
     // its schedule.
     if doubt.is_none() && problem == rounds.problem() {

@@ -13,7 +13,7 @@ use crate::clock::millis;
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// A job with a shorter period stores only the first attempt of a term, interruptions, changes of
-/// its result, and one success in this time.
+/// its result, one success in this time, and the last success before a handover.
 pub(crate) const MIN_STORED_PERIOD: Duration = MINUTE;
 /// A further loss pauses the job.
 const TOLERATED_LOSSES: u32 = 2;
@@ -170,6 +170,10 @@ impl RoundRecord {
     /// Whether an attempt has started and not ended.
     pub(crate) fn is_running(&self) -> bool {
         self.unfinished_since_ms.is_some() && self.ending.is_none()
+    }
+
+    pub(crate) fn has_succeeded(&self) -> bool {
+        self.ending == Some(Ending::Succeeded)
     }
 
     pub(crate) fn has_failed(&self) -> bool {

@@ -96,7 +96,8 @@ async fn a_nightly_job_runs_once_a_day_across_deployments_and_crashes() {
     let a = fleet.join("a", Some(2)).await;
     fleet.at_hour(1).await;
     let job = table(&a, "Jobs").remove(0);
-    assert_eq!(field(&job, "last success"), None);
+    let never = health_core::extension::Field::Text("never".into());
+    assert_eq!(field(&job, "last success"), Some(&never));
     assert!(field(&job, "next attempt").is_some());
 
     fleet.at_hour(3).await;

@@ -6,11 +6,12 @@ use std::time::{Duration, SystemTime};
 
 use health_cluster::{Cluster, Job};
 use health_core::extension::Field;
+use health_core::integration::extensions::extension_drains;
 use health_core::{BoxError, Health};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::faulty_store::{Fault, FaultyStore};
-use super::{assert_healthy, field, node, table};
+use super::{assert_healthy, crash, field, node, table};
 
 const PERIOD: Duration = Duration::from_secs(30);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -54,14 +55,53 @@ async fn all_members_show_the_last_success_after_a_rolling_deployment() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_last_success_is_less_than_a_minute_early_after_all_members_were_down() {
-    for periods in [9, 70] {
+async fn the_last_success_stays_after_all_members_have_stopped() {
+    for periods in [9, 10] {
         let store = FaultyStore::default();
         let old = join("old", &store, true).await;
         sleep(PERIOD * periods).await;
         let succeeded = last_success(&old);
 
         old.stop().await;
+        let new = join("new", &store, false).await;
+        sleep(MINUTE).await;
+        assert_eq!(last_success(&new), succeeded, "{periods}");
+
+        new.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_store_delays_the_stop_of_a_frequent_job_by_a_second() {
+    let store = FaultyStore::default();
+    let health = join("a", &store, true).await;
+    sleep(PERIOD).await;
+
+    store.set(Fault::Stalls);
+    let (_, _, extension) = extension_drains(&health).remove(0);
+    let drain = timeout(Duration::from_millis(1100), extension.drain(MINUTE));
+    assert_eq!(drain.await, Ok(Ok(())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_without_a_success_says_never() {
+    let health = join("a", &FaultyStore::default(), false).await;
+    let job = &table(&health, "Jobs")[0];
+    assert_eq!(
+        field(job, "last success"),
+        Some(&Field::Text("never".into()))
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_success_is_less_than_a_minute_early_after_all_members_have_crashed() {
+    for periods in [9, 70] {
+        let store = FaultyStore::default();
+        let old = join("old", &store, true).await;
+        sleep(PERIOD * periods).await;
+        let succeeded = last_success(&old);
+
+        crash(&old).await;
         let new = join("new", &store, false).await;
         sleep(MINUTE).await;
         let error = succeeded.duration_since(last_success(&new)).unwrap();
