@@ -43,6 +43,9 @@ pub(crate) struct RoundRecord {
     /// The epoch of the leader that wrote the record.
     pub(crate) epoch: u64,
     pub(crate) started_ms: u64,
+    /// The member that started the attempt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) member: Option<String>,
     /// `None` until the attempt has ended, like `ended_ms`.
     ending: Option<Ending>,
     ended_ms: Option<u64>,
@@ -93,13 +96,21 @@ impl RoundRecord {
             Ending::Lost => {
                 self.losses = self.losses.saturating_add(1);
                 if self.losses > TOLERATED_LOSSES {
-                    self.failure = Some(format!(
-                        "was interrupted {} times by a crash, a lost lease or a failure of its member",
-                        self.losses
-                    ));
+                    self.failure = Some(self.describe_losses());
                 }
             }
             Ending::HandedOver => {}
+        }
+    }
+
+    fn describe_losses(&self) -> String {
+        let what = format!(
+            "was interrupted {} times by a crash, a lost lease or a failure of its member",
+            self.losses
+        );
+        match &self.member {
+            Some(member) => format!("{what}, most recently on `{member}`"),
+            None => what,
         }
     }
 
@@ -356,6 +367,16 @@ mod tests {
                 needs_turn,
                 "{attempts}"
             );
+        }
+    }
+
+    #[test]
+    fn the_losses_name_the_last_member_if_the_record_has_it() {
+        for (member, ending) in [(Some("c"), "most recently on `c`"), (None, "of its member")] {
+            let mut record = play("lost lost running");
+            record.member = member.map(str::to_owned);
+            record.end(Ending::Lost, 0);
+            assert!(record.failure.unwrap().ends_with(ending), "{member:?}");
         }
     }
 

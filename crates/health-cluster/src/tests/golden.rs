@@ -141,6 +141,12 @@ fn the_round_of_a_job() {
 }
 
 #[test]
+fn the_round_of_a_job_with_its_member() {
+    let round = json!({"epoch": 3, "started_ms": 8, "member": "a", "ending": null});
+    assert_readable::<crate::leader::schedule::RoundRecord>(&round, &[""]);
+}
+
+#[test]
 fn restarts() {
     let restarts = json!({"members": {"a": {"check": "db", "unix_ms": 9, "members": 3}}});
     assert_readable::<Restarts>(&restarts, &["", "/members/a"]);

@@ -237,6 +237,8 @@ async fn the_third_loss_pauses_a_job_and_a_planned_handover_is_no_loss() {
         let message = leader.check_state("cluster").unwrap().message().to_owned();
         let is_reported = message.contains("`import` was interrupted 3 times");
         assert_eq!(is_reported, starts == PAUSED, "{event}: {message}");
+        let names_member = message.contains("its member, most recently on `c`, and ");
+        assert_eq!(names_member, is_reported, "{event}: {message}");
 
         fleet.at_minute(22).await;
         assert_eq!(fleet.starts(), starts, "{event}");
