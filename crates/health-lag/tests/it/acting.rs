@@ -116,7 +116,7 @@ async fn unknown_stale_or_unproven_lag_is_too_much() {
     #[rustfmt::skip]
     let faults: [(Fault, &str, &str); 6] = [
         (|source| source.set(&[("a", Sample::new(200, 200)), ("b", Sample::new(200, 100))]), "a", "b: lag"),
-        (|source| source.set(&[("a", idle())]), "a", "1 of 2 required; b left"),
+        (|source| source.set(&[("a", idle())]), "a", "1 of 2 required; b is gone"),
         (|source| source.set(&[("a", idle()), ("b", idle().stopped(true))]), "a", "b: stopped"),
         (|source| source.set(&[("a", idle()), ("b", Sample::new(100, 150))]), "a", "ahead"),
         (|source| source.fail(SourceError::new("refused")), "", "refused"),
@@ -616,7 +616,7 @@ async fn too_few_followers_raise_one_alert_that_names_those_that_left() {
     let (health, monitor, source, polling) = polled().await;
     source.lead(0, &[]);
     sleep(secs(120)).await;
-    let message = "0 of 2 required; a, b left";
+    let message = "0 of 2 required; a, b are gone";
     assert_eq!(alert_log(&monitor), ["db too_few_followers:firing"]);
     assert!(monitor.alerts()[0].message.contains(message));
     assert!(
@@ -633,7 +633,7 @@ async fn too_few_followers_raise_one_alert_that_names_those_that_left() {
 
     source.lead(0, &["a"]);
     let mut throttle = monitor.throttle(LIMIT).timeout(LIMIT);
-    assert_timeout(throttle.ready().await, "1 of 2 required; b left");
+    assert_timeout(throttle.ready().await, "1 of 2 required; b is gone");
     polling.stop().await;
     assert_eq!(alert_log(&monitor)[1..], ["db too_few_followers:resolved"]);
 }

@@ -476,7 +476,7 @@ async fn an_old_and_a_new_monitor_agree_after_a_replacement_a_death_and_a_failov
 
     replacement.kill();
     both_report(Unhealthy, "1 of 2 required").await;
-    let alert = "1 of 2 required; walreceiver left";
+    let alert = "1 of 2 required; walreceiver is gone";
     assert_matches!(&alerts()[..], [only] if only.contains(alert),
         "{:?}",
         alerts()

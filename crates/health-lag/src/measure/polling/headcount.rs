@@ -78,11 +78,12 @@ impl Headcount {
         let listed = self.listed;
         let required = self.required;
         let names: Vec<_> = self.left.iter().map(String::as_str).collect();
-        let left = match names.join(", ") {
-            names if names.is_empty() => names,
-            names => format!("; {names} left"),
+        let gone = match names.as_slice() {
+            [] => String::new(),
+            [name] => format!("; {name} is gone"),
+            names => format!("; {} are gone", names.join(", ")),
         };
-        format!("too few followers ({listed} of {required} required{left})")
+        format!("too few followers ({listed} of {required} required{gone})")
     }
 
     pub(super) fn is_met(&self) -> bool {
