@@ -6,6 +6,7 @@ use health_core::CheckStatus;
 use health_core::extension::{Field, Row, Section, Series};
 use health_core::integration::util::HumanDuration;
 
+use crate::clock;
 use crate::monitor::LagMonitor;
 use crate::monitor::status::FollowerStatus;
 use crate::node::check::{failing_sources, health_status, worst_first};
@@ -80,10 +81,12 @@ fn row(status: &FollowerStatus, forecasts: &[Forecast]) -> Row {
     match status.breach {
         // The message has this breach, with its condition.
         _ if status.is_breach_conditional => row,
-        Crossing::In { likely, .. } => {
-            row.field("critical in", Field::Seconds(likely.as_secs_f64()))
-        }
-        Crossing::Already => row.field("critical in", Field::Text("now".to_owned())),
+        // Unlike a duration, a time keeps counting down on a page that has lost its connection.
+        Crossing::In { likely, .. } => match clock::wall().checked_add(likely) {
+            Some(at) => row.field("critical", Field::Time(at)),
+            None => row,
+        },
+        Crossing::Already => row.field("critical", Field::Text("now".to_owned())),
         Crossing::Never | Crossing::Unknown => row,
     }
 }
@@ -181,6 +184,7 @@ mod tests {
 
     #[test]
     fn the_worst_follower_comes_first_with_its_lags_and_forecasts() {
+        let before = clock::wall();
         let rows = rows_after(30, u64::MAX);
         assert_eq!((&*rows[0].name, &*rows[1].name), ("b", "a"));
         assert_eq!(rows[0].status, Some(CheckStatus::Degraded));
@@ -197,10 +201,11 @@ mod tests {
         assert!((likely - 23.0).abs() < 0.1, "{likely}");
         assert_eq!(shown.limits[1], ("critical".to_owned(), 30.0));
 
-        let Some(Field::Seconds(left)) = field(&rows[0], "critical in") else {
+        let Some(Field::Time(at)) = field(&rows[0], "critical") else {
             panic!("no breach is forecast: {:?}", rows[0]);
         };
-        assert!((left - 10.0).abs() < 1.0, "{left}");
+        let expected = before + secs(9)..clock::wall() + secs(11);
+        assert!(expected.contains(at), "{at:?}");
     }
 
     /// The leader writes 100 positions per second, and the follower applies 1,000. The row is that
@@ -231,7 +236,7 @@ mod tests {
         ] {
             let row = row_after_bulk_write(size);
             assert_eq!(field(&row, "predicted in 60 s"), Some(&predicted), "{size}");
-            assert_eq!(field(&row, "critical in").is_some(), has_breach, "{size}");
+            assert_eq!(field(&row, "critical").is_some(), has_breach, "{size}");
             assert!(row.message.ends_with(ending), "{}", row.message);
         }
     }

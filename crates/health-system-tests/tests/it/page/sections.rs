@@ -374,15 +374,15 @@ fn a_growing_lag_shows_when_it_will_be_critical() {
     let node = Node::start(&["--apply-time", "3s"]);
     browse(async |browser| {
         browser.open_page(&node.address).await;
-        let cell = "document.querySelector('#sections td[data-name=\"critical in\"]')?.innerText";
-        browser
-            .until(&format!("/^[0-9.]+ (s|min)$/.test({cell})"))
-            .await;
+        let cell = "document.querySelector('#sections td[data-name=critical]')";
+        let time = format!("{cell}?.querySelector('time')?.innerText");
+        let is_ahead = format!("/^in [0-9.]+ (s|min)$/.test({time})");
+        browser.until(&is_ahead).await;
 
         // A column on a desktop; on a phone the name is beside the value. The message does not
         // repeat it.
         let head = browser.text("#sections thead").await;
-        assert!(head.contains("critical in"), "{head}");
+        assert!(head.contains("critical"), "{head}");
         let message = browser.text("#sections tbody").await;
         assert!(!message.contains("reaches"), "{message}");
 
@@ -394,15 +394,18 @@ fn a_growing_lag_shows_when_it_will_be_critical() {
             .await;
 
         browser.emulate_phone().await;
-        let named = format!(
-            "getComputedStyle({}, '::before').content.includes('critical in')",
-            cell.trim_end_matches("?.innerText")
-        );
+        let named = format!("getComputedStyle({cell}, '::before').content.includes('critical')");
         assert_eq!(browser.eval(&named).await, true);
 
         // It is in the metrics as well.
         node.wait_until("/metrics", |_, body| {
             body.contains("\nhealth_lag_breach_in_seconds{")
         });
+
+        // The time keeps running without the node.
+        node.signal("KILL");
+        browser.until("!$('lost').hidden").await;
+        browser.eval("clockOffset += 2 * 3_600_000").await;
+        browser.until(&format!("{time} === 'due 2 h ago'")).await;
     });
 }
