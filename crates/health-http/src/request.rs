@@ -12,7 +12,7 @@ use http::Request;
 use crate::formats::Format;
 
 pub(crate) use host::check_host;
-pub(crate) use path::{ActuatorPath, Route, route};
+pub(crate) use path::{ActuatorPath, Route, decode_name, route};
 use query::{QueryError, QueryParameters};
 
 /// How the response is rendered.

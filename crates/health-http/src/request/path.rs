@@ -3,8 +3,14 @@
 //! Each path exists with and without a leading `/health`. Paths are not normalized or decoded, so
 //! `//health` and `/live/` do not exist. Only `/health`, the page and four paths of probes also
 //! exist with a trailing slash.
+//!
+//! A [`Route`] has its names as they were sent. They are [decoded](decode_name) only afterwards, so
+//! `%2F` cannot select another route.
+
+use std::borrow::Cow;
 
 use health_core::Probe;
+use percent_encoding::percent_decode_str;
 
 /// What a path stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,6 +102,11 @@ pub(crate) fn route(path: &str) -> Option<Route<'_>> {
         "/actuator/health" => Route::Actuator(ActuatorPath::Node),
         _ => return named(path),
     })
+}
+
+/// Decodes a name in a route. Generated clients send `redis:6379` as `redis%3A6379`.
+pub(crate) fn decode_name(name: &str) -> Cow<'_, str> {
+    percent_decode_str(name).decode_utf8_lossy()
 }
 
 /// Removes the trailing slash from the paths that can only mean a probe. The fallback of a

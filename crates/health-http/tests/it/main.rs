@@ -7,6 +7,8 @@ mod axum;
 #[allow(dead_code, reason = "shared with the tests of the server")]
 mod client;
 #[cfg(all(feature = "actix", feature = "axum"))]
+mod encoded_names;
+#[cfg(all(feature = "actix", feature = "axum"))]
 mod frameworks;
 #[cfg(all(feature = "actix", feature = "axum", feature = "prometheus"))]
 mod probe_at;

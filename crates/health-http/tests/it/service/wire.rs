@@ -177,7 +177,7 @@ async fn the_list_of_checks_and_one_of_them() {
 
     for unknown in [
         "/health/checks/nonexistent",
-        "/health/checks/d%62",
+        "/health/checks/d%2562",
         "/health/checks/",
         "/health/checks/db/",
     ] {
