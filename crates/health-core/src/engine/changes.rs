@@ -99,11 +99,19 @@ impl Engine {
             };
 
             let probe = *probe;
+            let message = match to {
+                // A maintenance may apply a moment before `Health::start`. The message of the
+                // report would name the missing call, and that of readiness does not.
+                NodeStatus::Maintenance if !self.node.is_started => {
+                    &self.verdicts.probe(Probe::Ready).message
+                }
+                _ => &verdict.message,
+            };
             let change = |from, count| Change {
                 seq: 0,
                 at: now.wall,
                 subject: Subject::Probe { probe, from, to },
-                reason: (to != NodeStatus::Healthy).then(|| verdict.message.to_string()),
+                reason: (to != NodeStatus::Healthy).then(|| message.to_string()),
                 count,
                 error: None,
                 kind: EntryKind::of_probe(probe, from, to),

@@ -365,6 +365,7 @@ impl Entry {
             .hysteresis
             .observe(outcome.status, self.spec.thresholds);
         self.has_passed |= outcome.status != Status::Unhealthy;
+        let has_private_cause = error.is_some() && outcome.has_generic_message();
         self.latest = Some(Latest {
             cause: outcome.cause,
             error,
@@ -375,6 +376,7 @@ impl Entry {
         self.history
             .push(now.wall, latency.unwrap_or_default(), &outcome);
         let state = Arc::make_mut(&mut self.state);
+        state.has_private_cause = has_private_cause;
         state.record(outcome, details_dropped, latency, now.wall);
     }
 

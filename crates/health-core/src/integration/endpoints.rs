@@ -1,5 +1,6 @@
 //! Hooks for `health-http` and `health-grpc`, which serve a node's state.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
@@ -9,6 +10,7 @@ use crate::integration::{emit, peek};
 use crate::log::LogTarget;
 use crate::model::history::HistoryEntry;
 use crate::model::readiness::ReadinessOverride;
+use crate::model::state::CheckState;
 use crate::model::status::{Lifecycle, NodeStatus, Probe};
 use crate::sync::spawn_thread;
 use crate::verdict::Verdict;
@@ -58,6 +60,19 @@ pub fn timeline(health: &Health) -> Timeline {
 /// The report, the reasons why probes fail, and the timeline, all of the same moment.
 pub fn overview(health: &Health) -> Overview {
     health.shared().read(Engine::overview)
+}
+
+/// The [reason](CheckState::reason) of a check for the page. It refers to the log if only the log
+/// has the cause.
+pub fn page_reason(check: &CheckState) -> Cow<'_, str> {
+    // A result below the threshold is not logged.
+    if !check.has_private_cause || check.confirmation.is_some() {
+        return check.reason();
+    }
+
+    let mut shown = check.clone();
+    shown.message = format!("{} (details in the log)", check.message).into();
+    shown.reason().into_owned().into()
 }
 
 /// The last `count` results of the check called `name`, oldest first. Unlike [`Health::history`],

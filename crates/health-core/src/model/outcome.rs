@@ -14,6 +14,10 @@ use crate::model::status::{Cause, Status};
 /// string.
 pub type BoxError = Box<dyn Error + Send + Sync>;
 
+/// The public messages that say nothing about the cause.
+const FAILED: &str = "check failed";
+const PANICKED: &str = "check panicked";
+
 /// The result of one run of a check.
 ///
 /// The message and the details are public: every client that may read the report sees them. Only
@@ -84,14 +88,19 @@ impl Outcome {
     /// Creates an unhealthy outcome with the public message `check failed`. Use it for an `error`
     /// that clients must not see: only the log shows it.
     pub fn failed(error: impl Into<BoxError>) -> Self {
-        Self::unhealthy("check failed").with_error(error)
+        Self::unhealthy(FAILED).with_error(error)
     }
 
     pub(crate) fn panicked(payload: &str) -> Self {
         Self {
             cause: Cause::Panic,
-            ..Self::unhealthy("check panicked").with_error(payload.to_owned())
+            ..Self::unhealthy(PANICKED).with_error(payload.to_owned())
         }
+    }
+
+    /// Whether the message only says that the check has failed or panicked.
+    pub(crate) fn has_generic_message(&self) -> bool {
+        [FAILED, PANICKED].contains(&self.message())
     }
 
     /// Replaces the status.
@@ -201,7 +210,7 @@ impl From<bool> for Outcome {
         if healthy {
             Self::healthy()
         } else {
-            Self::unhealthy("check failed")
+            Self::unhealthy(FAILED)
         }
     }
 }

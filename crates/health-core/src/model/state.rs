@@ -31,6 +31,8 @@ pub struct CheckState {
     pub(crate) confirmation: Option<Confirmation>,
     pub(crate) cause: Cause,
     pub(crate) message: Cow<'static, str>,
+    /// Whether the cause of the latest result is only in its private error.
+    pub(crate) has_private_cause: bool,
     pub(crate) details: Option<Arc<Map<String, Value>>>,
     pub(crate) details_dropped: u32,
     pub(crate) kept_ready: Option<KeptReady>,
@@ -91,6 +93,7 @@ impl CheckState {
             confirmation: None,
             cause: Cause::Pending,
             message: Cow::Borrowed(""),
+            has_private_cause: false,
             details: None,
             details_dropped: 0,
             kept_ready: None,

@@ -10,6 +10,7 @@ const filterButtons = new Map();
 const groups = new Map();
 
 const statusOf = (check) => (check.enabled === false ? "disabled" : check.status);
+const isNotHealthy = (check) => !["healthy", "off"].includes(kindOf(check));
 const labelOf = (id) => STATUS_KINDS.find((kind) => kind.id === id).label;
 function impactOf(check) {
   if (!check.counts_for_liveness) return check.impact.replace("_", " ");
@@ -132,11 +133,17 @@ function renderResults(graphic, check) {
   updateGraphic(graphic, letters ? `of the last ${letters.length} runs ${failures} were not healthy` : "no runs yet", ...Object.values(paths));
 }
 
+function ageOf(check) {
+  if (check.enabled === false) return "–";
+  // A worker or another reporter may report only changes, so an old report can be current.
+  return check.is_reporter && check.at != null ? "" : ago(check.at);
+}
+
 function renderCheckAges() {
   for (const { check, row } of checks.values()) {
     if (row.hidden) continue;
-    setText(row.age, check.enabled === false ? "–" : ago(check.at));
-    if (isCurrent()) setText(row.statusAge, ["healthy", "off"].includes(kindOf(check)) ? "" : `for ${timeSince(check.since)}`);
+    setText(row.age, ageOf(check));
+    if (isCurrent()) setText(row.statusAge, isNotHealthy(check) ? `for ${timeSince(check.since)}` : "");
   }
 }
 
@@ -169,7 +176,7 @@ function renderGroups(stays) {
 // These terms select checks by their meaning. As text, "healthy" would find the unhealthy ones.
 const TERMS = new Map([
   ["healthy", (check) => kindOf(check) === "healthy"],
-  ["not healthy", (check) => !["healthy", "off"].includes(kindOf(check))],
+  ["not healthy", isNotHealthy],
   ["failing", isFailing],
   ["not failing", (check) => !isFailing(check)],
   ["critical", (check) => check.impact === "critical"],
@@ -237,14 +244,16 @@ function changeFilters() {
   renderGroups(() => false);
 }
 
+function clearFilters() {
+  $("search").value = filters.text = "";
+  filters.kinds.clear();
+  changeFilters();
+}
+
 // Opens the row of a check and moves to it, even if a filter or a folded group hides it.
 function showCheck(name) {
   const { row } = checks.get(name);
-  if (row.hidden) {
-    $("search").value = filters.text = "";
-    filters.kinds.clear();
-    changeFilters();
-  }
+  if (row.hidden) clearFilters();
   const group = groups.get(checks.get(name).group);
   if (!group.box.open) group.box.open = group.toggled = true;
   row.open = true;

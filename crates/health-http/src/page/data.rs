@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use health_core::extension::Row;
 use health_core::integration::endpoints::{
-    Change, Overview, ProbeFailure, Subject, last_runs, overview,
+    Change, Overview, ProbeFailure, Subject, last_runs, overview, page_reason,
 };
 use health_core::integration::extensions::{Stopping, extension_sections, extension_state};
 use health_core::integration::json::Timestamp;
@@ -84,6 +84,7 @@ struct PageCheckJson<'a> {
     impact: Impact,
     /// Whether its failure restarts the node, whatever its impact.
     counts_for_liveness: bool,
+    is_reporter: bool,
     message: Cow<'a, str>,
     description: &'a str,
     tags: &'a [String],
@@ -131,8 +132,9 @@ pub(super) fn render(
     let now = unix_millis(clock::wall());
     let shared = extension_state(health);
 
-    let mut not_live = liveness.as_ref().map(BannerJson::of_probe);
-    let mut not_ready = readiness.as_ref().map(BannerJson::of_probe);
+    let banner = |failure| BannerJson::of_probe(failure, since);
+    let mut not_live = liveness.as_ref().map(banner);
+    let mut not_ready = readiness.as_ref().map(banner);
     let is_stopping = report.status == NodeStatus::Stopping;
     // A shutdown may have begun after the overview.
     let stopping = shared.stopping.as_ref().filter(|_| is_stopping);
@@ -196,7 +198,7 @@ impl<'a> BannerJson<'a> {
     fn new(since: SystemTime, message: &'a str, checks: &[&'a Arc<CheckState>]) -> Self {
         let causes = checks.iter().take(MAX_CAUSES).map(|&check| CauseJson {
             name: check.name(),
-            reason: check.reason(),
+            reason: page_reason(check),
         });
         Self {
             since: unix_millis(since),
@@ -206,9 +208,25 @@ impl<'a> BannerJson<'a> {
         }
     }
 
-    fn of_probe(failure: &'a ProbeFailure) -> Self {
+    /// The node has had its present status since `status_since`.
+    fn of_probe(failure: &'a ProbeFailure, status_since: SystemTime) -> Self {
         let checks = Vec::from_iter(&failure.checks);
-        Self::new(failure.since, &failure.message, &checks)
+        if checks.is_empty() {
+            return Self::new(failure.since, &failure.message, &[]);
+        }
+        Self::of_causes(failure, &checks, status_since)
+    }
+
+    /// The probe may have failed earlier for another reason, such as a maintenance. So the time
+    /// goes back only as far as the node's status, or the failures of these `checks`.
+    fn of_causes(
+        failure: &'a ProbeFailure,
+        checks: &[&'a Arc<CheckState>],
+        status_since: SystemTime,
+    ) -> Self {
+        let times = checks.iter().map(|check| check.since());
+        let earliest = times.fold(status_since, SystemTime::min);
+        Self::new(failure.since.max(earliest), &failure.message, checks)
     }
 
     /// Keeps naming the critical checks that were failing when the shutdown `began`. The shutdown
@@ -221,7 +239,7 @@ impl<'a> BannerJson<'a> {
                 && check.since() <= began
                 && (is_critical(Probe::Ready) || is_critical(Probe::Live))
         });
-        Self::new(failure.since, &failure.message, &Vec::from_iter(failing))
+        Self::of_causes(failure, &Vec::from_iter(failing), began)
     }
 
     /// The reason of each check says why the node stays ready.
@@ -253,6 +271,8 @@ struct Transition<'a> {
     to: &'a str,
     /// The status that gives the entry its icon and colour. The name of a leader has none.
     status: Option<&'a str>,
+    /// How many changes the entry stands for.
+    count: u32,
     message: String,
 }
 
@@ -282,8 +302,6 @@ fn transition<'a>(change: &'a Change, stopping: Option<&Stopping>) -> Transition
         } => stopping.map(|stopping| stopping.reason.clone()),
         _ => change.reason.clone(),
     };
-    let flaps = (change.count > 1).then(|| format!("flapped {} times", change.count));
-    let parts: Vec<_> = flaps.into_iter().chain(reason).collect();
     Transition {
         seq: change.seq,
         at: unix_millis(change.at),
@@ -291,7 +309,8 @@ fn transition<'a>(change: &'a Change, stopping: Option<&Stopping>) -> Transition
         from,
         to,
         status: (!is_name).then_some(to),
-        message: parts.join("; "),
+        count: change.count,
+        message: reason.unwrap_or_default(),
     }
 }
 
@@ -315,7 +334,10 @@ fn registry(report: &Report) -> String {
 
 impl<'a> PageCheckJson<'a> {
     fn new(check: &'a CheckState, runs: &[HistoryEntry]) -> Self {
-        let message = check.problem().unwrap_or(Cow::Borrowed(check.message()));
+        let message = match check.problem() {
+            Some(_) => page_reason(check),
+            None => Cow::Borrowed(check.message()),
+        };
         Self {
             name: check.name(),
             status: check.status(),
@@ -323,6 +345,7 @@ impl<'a> PageCheckJson<'a> {
             enabled: check.is_enabled(),
             impact: check.spec().impact(),
             counts_for_liveness: check.spec().impact_for(Probe::Live) == Some(Impact::Critical),
+            is_reporter: check.is_reporter(),
             message,
             description: check.spec().description(),
             tags: check.spec().tags(),

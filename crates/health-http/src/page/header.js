@@ -35,7 +35,7 @@ function renderHeader() {
   renderBadge(kind, text);
   document.title = `${ICONS[kind]} ${name}: ${text}`;
   setText($("node-name"), name);
-  setText($("node-message"), formatMessage(node.stopping?.reason ?? node.message));
+  patchChildren($("node-message"), withLinks(formatMessage(node.stopping?.reason ?? node.message)));
 
   // Screen readers announce changes of this text, so it has no ages.
   const announcement = [`the node is ${node.status}`];
@@ -49,6 +49,20 @@ function renderHeader() {
   setConnection("true");
 }
 
+const linkToCheck = (name) => el("a", { href: `#check-${name}`, "data-check": name }, name);
+const linkToAll = (text) => el("a", { href: "#checks" }, text);
+
+// The nodes of a message, in which each name of a check that is not healthy is a link.
+function withLinks(message) {
+  const line = el("p", {}, ...message.split(/(\band \d+ more$|[\w.:-]+)/).map((part) => {
+    if (/^and \d+ more$/.test(part)) return linkToAll(part);
+    const check = checks.get(part)?.check;
+    return check && isNotHealthy(check) ? linkToCheck(part) : part;
+  }));
+  line.normalize();
+  return line.childNodes;
+}
+
 // What a shutdown waits for, or when a maintenance ends.
 function outlook() {
   if (node.stopping) return `shutting down; waiting for ${node.stopping.waiting_for}`;
@@ -59,9 +73,8 @@ function renderBanner(box, title, banner, lastLine) {
   box.hidden = !banner;
   if (!banner) return box.replaceChildren();
 
-  const lines = banner.causes.map(({ name, reason }) => el("p", { "data-key": name },
-    el("a", { href: `#check-${name}`, "data-check": name }, name), `: ${formatMessage(reason)}`));
-  if (banner.more_causes) lines.push(el("p", {}, el("a", { href: "#checks" }, `and ${banner.more_causes} more`)));
+  const lines = banner.causes.map(({ name, reason }) => el("p", { "data-key": name }, linkToCheck(name), `: ${formatMessage(reason)}`));
+  if (banner.more_causes) lines.push(el("p", {}, linkToAll(`and ${banner.more_causes} more`)));
   if (!lines.length && !(lastLine && node.stopping)) lines.push(el("p", {}, formatMessage(banner.message)));
   if (lastLine) lines.push(el("p", {}, lastLine));
   const since = el("time", { datetime: new Date(banner.since).toJSON() }, ` since ${formatWithOffset(banner.since)}`);

@@ -18,9 +18,10 @@ function renderTimeline(transitions, dropped, lastDroppedAt) {
 }
 
 // `here` is the present offset of the browser's zone.
-function timelineEntry({ seq, at, subject, from, to, status, message }, here) {
+function timelineEntry({ seq, at, subject, from, to, status, count, message }, here) {
   const kind = KIND_OF_STATUS[status] ?? "off";
-  const change = status == null ? `${from} → ${to}` : `${from} → ${ICONS[kind]} ${to}`;
+  const end = status == null ? to : `${ICONS[kind]} ${to}`;
+  const change = count > 1 ? `changed ${count} times, ending ${end}` : `${from} → ${end}`;
   return el("li", { "data-state": kind, "data-key": seq },
     el("time", { datetime: new Date(at).toISOString() }, formatOffset(at) === here ? formatDateTime(at) : formatWithOffset(at)),
     el("span", { class: "name" }, subject),

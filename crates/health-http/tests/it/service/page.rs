@@ -1,9 +1,11 @@
 //! The page and what it shows, without a browser.
 
+use std::future::ready;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use health_core::integration::extensions::MaintenanceRequest;
-use health_core::{Health, Probe, Reporter, ReporterSpec};
+use health_core::{BoxError, CheckExt, Health, Outcome, Probe, Reporter, ReporterSpec, check_fn};
 use health_http::HealthService;
 use serde_json::Value;
 use tokio::time::sleep;
@@ -115,13 +117,14 @@ async fn the_timeline_summarizes_flapping_and_tells_its_last_state() {
         cache.set_healthy();
     }
     cache.set_unhealthy("gone");
-    let summary = "degraded degraded flapped 196 times; 1 of 1 check not healthy: cache";
+    let summary = "degraded degraded 1 of 1 check not healthy: cache";
 
     // Neither the summary nor its time changes when the log gets it.
     for _ in 0..2 {
         assert_eq!(node_timeline(&service).await[6..], [summary]);
         let state = get(&service, "/health/ui/state").await.json();
         let newest = &state["transitions"][0];
+        assert_eq!(newest["count"], 196);
         assert_eq!(newest["to"], state["status"]);
         assert_eq!(newest["at"], state["since"]);
         sleep(Duration::from_secs(10)).await;
@@ -305,6 +308,108 @@ async fn a_stopping_node_names_only_the_critical_checks_that_failed_before() {
         state(&service).await["not_ready"]["causes"],
         serde_json::json!([{"name": "db", "reason": "gone"}])
     );
+}
+
+#[tokio::test]
+async fn a_banner_has_the_time_of_its_reason_instead_of_that_of_an_earlier_maintenance() {
+    for (fails, stops) in [(true, true), (false, true), (true, false)] {
+        let (health, service) = node();
+        let db = healthy(&health, ReporterSpec::new("db").critical());
+        health.start().unwrap();
+        health.begin_maintenance("disk");
+
+        // The times are in milliseconds.
+        sleep(Duration::from_millis(3)).await;
+        if fails {
+            db.set_unhealthy("gone");
+        }
+        sleep(Duration::from_millis(3)).await;
+        if stops {
+            health.begin_shutdown();
+        } else {
+            health.end_maintenance();
+        }
+
+        let state = state(&service).await;
+        let reason = if fails { &state["checks"][0] } else { &state };
+        assert_eq!(state["not_ready"]["since"], reason["since"], "{state}");
+    }
+}
+
+#[tokio::test]
+async fn a_banner_keeps_its_time_while_one_failure_follows_another() {
+    let (health, service) = node();
+    let db = healthy(&health, ReporterSpec::new("db").critical());
+    let queue = healthy(&health, ReporterSpec::new("queue").critical());
+    health.start().unwrap();
+    db.set_unhealthy("gone");
+    let first = state(&service).await["not_ready"]["since"].take();
+
+    sleep(Duration::from_millis(3)).await;
+    queue.set_unhealthy("gone");
+    db.set_healthy();
+    assert_eq!(state(&service).await["not_ready"]["since"], first);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_start_in_maintenance_is_not_blamed_on_the_application() {
+    let (health, service) = node();
+    health.begin_maintenance("disk");
+    let message = state(&service).await["message"].to_string();
+    assert!(message.contains("`Health::start`"), "{message}");
+
+    health.start().unwrap();
+    let expected = ["starting maintenance in maintenance: disk"];
+    assert_eq!(node_timeline(&service).await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_page_refers_to_the_log_if_only_the_log_has_the_cause() {
+    let (health, service) = node();
+    let db = healthy(&health, ReporterSpec::new("db").critical());
+    health.start().unwrap();
+
+    for (outcome, expected) in [
+        (
+            Outcome::failed("refused"),
+            "check failed (details in the log)",
+        ),
+        (Outcome::from(false), "check failed"),
+        (Outcome::unhealthy("gone").with_error("refused"), "gone"),
+    ] {
+        let message = outcome.message().to_owned();
+        db.report(outcome);
+
+        let state = state(&service).await;
+        assert_eq!(state["checks"][0]["message"], expected);
+        assert_eq!(state["not_ready"]["causes"][0]["reason"], expected);
+        let check = get(&service, "/health/checks/db").await.json();
+        assert_eq!([&check["message"], &check["reason"]], [&*message; 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_page_does_not_refer_to_the_log_below_the_threshold() {
+    let (health, service) = node();
+    let passes = AtomicBool::new(true);
+    let db = check_fn("db", move |_| {
+        let passes = passes.swap(false, Ordering::Relaxed);
+        ready(passes.then_some(()).ok_or(BoxError::from("refused")))
+    });
+    health.register(db.thresholds(2, 1)).unwrap();
+    health.start().unwrap();
+
+    let mut messages = Vec::new();
+    for _ in 0..600 {
+        sleep(Duration::from_millis(100)).await;
+        messages.push(state(&service).await["checks"][0]["message"].take());
+    }
+    messages.dedup();
+    let expected = [
+        "failing 1 of 2: check failed",
+        "check failed (details in the log)",
+    ];
+    assert_eq!(messages[messages.len() - 2..], expected);
 }
 
 #[tokio::test(start_paused = true)]

@@ -91,6 +91,63 @@ fn a_failing_probe_has_a_banner_that_leads_to_its_checks() {
 }
 
 #[test]
+fn the_links_of_the_header_lead_past_a_filter() {
+    let served = Served::new(|service| service);
+    let cache = served.healthy(ReporterSpec::new("redis:6379"));
+    let shards = (0..5).map(|number| ReporterSpec::new(format!("shard-{number}")).critical());
+    let shards: Vec<_> = shards.map(|spec| served.healthy(spec)).collect();
+    // The message has this word too.
+    let _healthy = served.healthy(ReporterSpec::new("checks"));
+    cache.set_unhealthy("gone");
+
+    browse(async |browser| {
+        let links = "[...document.querySelectorAll('#node-message a')].map((it) => it.innerText)";
+        let rows = "document.querySelectorAll('.check:not([hidden])').length";
+        let filter = async || {
+            browser.click("#status-filters [data-state=healthy]").await;
+            browser.click("#search").await;
+            browser.type_text("checks").await;
+            browser.until(&format!("{rows} === 1")).await;
+        };
+
+        browser.open_page(&served.address).await;
+        assert_eq!(browser.eval(links).await, json!(["redis:6379"]));
+        filter().await;
+        browser.click("#node-message a").await;
+        browser.until("$('check-redis:6379').open").await;
+
+        for shard in &shards {
+            shard.set_unhealthy("gone");
+        }
+        let last = "shard-0,shard-1,shard-2,and 3 more";
+        browser.until(&format!("{links}.join() === {last:?}")).await;
+        for place in ["#not-ready", "#node-message"] {
+            filter().await;
+            browser.click(&format!("{place} a[href='#checks']")).await;
+            assert_eq!(browser.eval(rows).await, 7, "{place}");
+            assert_eq!(browser.eval("$('search').value").await, "");
+        }
+    });
+}
+
+#[test]
+fn the_timeline_says_how_often_a_flapping_check_has_changed() {
+    let served = Served::new(|service| service);
+    let cache = served.healthy(ReporterSpec::new("cache").informational());
+    for _ in 0..8 {
+        cache.set_unhealthy("gone");
+        cache.set_healthy();
+    }
+    cache.set_unhealthy("gone");
+
+    browse(async |browser| {
+        browser.open_page(&served.address).await;
+        let entry = browser.text("#timeline li > :last-child").await;
+        assert_eq!(entry, "changed 11 times, ending ✕ unhealthy gone");
+    });
+}
+
+#[test]
 fn on_a_phone_a_failing_check_comes_before_the_sections() {
     let directory = Directory::new("page-order");
     let check = directory.check("cache", "");

@@ -4,7 +4,8 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use health_core::{CheckExt, check_fn};
+use health_core::{CheckExt, ReporterSpec, check_fn};
+use health_shutdown::{Shutdown, Worker};
 use serde_json::Value;
 use tokio::sync::{Mutex, mpsc};
 
@@ -138,4 +139,20 @@ fn runs_age_and_times_are_those_of_the_api() {
 /// A timestamp of the API in milliseconds.
 async fn millis(browser: &super::browser::Browser, time: &str) -> Value {
     browser.eval(&format!("Date.parse({time:?})")).await
+}
+
+#[test]
+fn a_worker_has_no_age_because_it_reports_only_changes() {
+    let served = Served::new(|service| service);
+    let _silent = served.health.register_reporter(ReporterSpec::new("silent"));
+    browse(async |browser| {
+        let shutdown = Shutdown::new(&served.health).unwrap();
+        let work = |worker: Worker| async move { worker.stopped().await };
+        shutdown.spawn_worker("mail", LONG, work).unwrap();
+
+        browser.open_page(&served.address).await;
+        assert_eq!(browser.text("#check-mail .message").await, "running");
+        assert_eq!(browser.text("#check-mail .age").await, "");
+        assert_eq!(browser.text("#check-silent .age").await, "never");
+    });
 }
