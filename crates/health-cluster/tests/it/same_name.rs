@@ -99,8 +99,7 @@ async fn of_two_running_processes_with_one_name_only_one_leads() {
         health.register(check).unwrap();
     }
     sleep(SECOND * 30).await;
-    let mut opened = log.lines_with("opened an incident");
-    opened.retain(|line| line.contains("check=db"));
+    let opened = log.lines_with("opened an incident");
     assert_eq!(opened.len(), 1, "{opened:?}");
 }
 
