@@ -1,8 +1,11 @@
 //! HAProxy in front of two nodes, and in front of a service that does not respond.
 
-use std::io::{Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+
+use health_testkit::harness::WAIT_LIMIT;
 
 use super::file::File;
 use super::mute::Mute;
@@ -199,4 +202,34 @@ fn haproxy_does_not_repeat_requests_that_are_not_idempotent() {
     // The probes go to the node.
     pair.directory.remove("db-a");
     haproxy.wait("node-1", "DOWN", "503");
+}
+
+#[test]
+fn an_idle_connection_outlasts_the_limit_for_an_incomplete_request() {
+    const REQUEST: &[u8] = b"HEAD /live HTTP/1.1\r\nHost: node\r\n\r\n";
+    let node = Node::start(&["--without-own-checks"]);
+    let directory = Directory::new("haproxy-idle");
+    let file = File::read("haproxy.cfg").with("http-request 10s", "http-request 1s");
+    let mut haproxy = Proxy::start_with(file, &directory, [host(&node); 2]);
+    haproxy.wait("node-1", "UP", "200");
+    let send = |bytes: &[u8]| {
+        let mut stream = TcpStream::connect(&haproxy.front).unwrap();
+        stream.set_read_timeout(Some(WAIT_LIMIT)).unwrap();
+        stream.write_all(bytes).unwrap();
+        stream
+    };
+    let read_head = |stream: &TcpStream| -> Vec<_> {
+        let lines = BufReader::new(stream).lines().map_while(Result::ok);
+        lines.take_while(|line| !line.is_empty()).collect()
+    };
+
+    let mut idle = send(REQUEST);
+    assert_eq!(read_head(&idle)[0], "HTTP/1.1 200 OK");
+    for _ in 0..2 {
+        let incomplete = send(b"GET /");
+        assert!(read_head(&incomplete)[0].starts_with("HTTP/1.1 408"));
+    }
+
+    idle.write_all(REQUEST).unwrap();
+    assert_eq!(read_head(&idle).first().unwrap(), "HTTP/1.1 200 OK");
 }

@@ -120,9 +120,9 @@ fn nginx_does_not_repeat_requests_that_are_not_idempotent() {
     assert!(
         codes
             .iter()
-            .all(|code| ["503", "405"].contains(&code.as_str()))
+            .all(|code| ["502", "405"].contains(&code.as_str()))
     );
-    let lost = codes.iter().filter(|code| *code == "503").count();
+    let lost = codes.iter().filter(|code| *code == "502").count();
     assert!(lost > 1);
     assert_eq!(service.take(), lost);
 }
@@ -291,6 +291,29 @@ fn the_503_of_a_route_reaches_the_client_with_its_body() {
 
     drop(runtime);
     assert_eq!(get(&url), (503, r#"{"error":"no node is ready"}"#.into()));
+}
+
+/// Apache's HTTP client, for one, repeats any request after a 503.
+#[test]
+fn a_post_without_a_response_gets_503_only_if_no_node_has_received_it() {
+    let runtime = Runtime::new().unwrap();
+    let directory = Directory::new("nginx-slow-post");
+    let node = serve(&runtime, routes("a").fallback(std::future::pending::<()>));
+    let file = File::read("nginx.conf").with("proxy_read_timeout 30s", "proxy_read_timeout 300ms");
+    let (mut nginx, front) = start_with(file, &directory, [&node, &free_address()]);
+    nginx.wait("an answer", || get(&format!("http://{front}/")).0 == 200);
+
+    let url = format!("http://{front}/orders");
+    let send = |method| run("curl", &["-sSi", "-X", method, "--data", "order", &url], "").1;
+    for method in ["POST", "PATCH"] {
+        let response = send(method);
+        assert!(response.starts_with("HTTP/1.1 502"), "{response}");
+        assert!(!response.contains("Retry-After"), "{response}");
+    }
+
+    drop(runtime);
+    // The first request may still meet a kept connection.
+    nginx.wait("a refusal", || send("POST").starts_with("HTTP/1.1 503"));
 }
 
 /// The header of the file says so.
