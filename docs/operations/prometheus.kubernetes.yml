@@ -14,12 +14,14 @@ scrape_configs:
     kubernetes_sd_configs:
       - role: pod
     relabel_configs:
-      # Keep the `health` port of pods that have the `prometheus.io/scrape: "true"` annotation and have not ended.
+      # Keep the `health` port of pods that have the `prometheus.io/scrape: "true"` annotation. If another program has
+      # both, drop its pods, or they raise HealthMetricsAbsent.
       - source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_scrape, __meta_kubernetes_pod_container_port_name]
         regex: true;health
         action: keep
+      # A pod that still runs its init containers is not down.
       - source_labels: [__meta_kubernetes_pod_phase]
-        regex: Succeeded|Failed
+        regex: Pending|Succeeded|Failed
         action: drop
       - source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_path]
         regex: (.+)

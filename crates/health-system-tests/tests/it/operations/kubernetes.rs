@@ -196,6 +196,7 @@ fn prometheus_finds_the_pods_of_the_manifest() {
     let targets = json!([
         target("node-1", port, "Running", host(&node)),
         target("other-port", &json!("traffic"), "Running", &unused),
+        target("in-its-init-container", port, "Pending", &unused),
         target("ended", port, "Succeeded", &unused),
         without,
     ]);
