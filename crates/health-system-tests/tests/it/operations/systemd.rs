@@ -14,3 +14,12 @@ fn systemd_finds_no_fault_with_the_unit() {
     let (good, output) = run("systemd-analyze", &["verify", "--man=no", &file], "");
     assert!(good && output.trim().is_empty(), "{output}");
 }
+
+/// With `DynamicUser`, any other directory is read-only, or deleted at the stop.
+#[test]
+fn the_service_runs_in_its_state_directory() {
+    let unit = File::read("health.service");
+    let value = |key| unit.text().lines().find_map(|line| line.strip_prefix(key));
+    let state = value("StateDirectory=").unwrap();
+    assert_eq!(value("WorkingDirectory=").unwrap(), format!("%S/{state}"));
+}
