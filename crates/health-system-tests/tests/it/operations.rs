@@ -25,3 +25,4 @@ mod prometheus;
 mod promtool;
 mod systemd;
 mod thresholds;
+mod variables;
