@@ -50,7 +50,10 @@ fn start_redis() -> (Server, Connection) {
 }
 
 fn start_replica(port: u16, name: &str) -> Shutdown {
-    let client = redis::Client::open(("127.0.0.1", port)).unwrap();
+    start_with(redis::Client::open(("127.0.0.1", port)).unwrap(), name)
+}
+
+fn start_with(client: redis::Client, name: &str) -> Shutdown {
     let shutdown = shutdown_without_delay(&Health::new());
     let consume = |worker| recipe::consume(worker, client, name.to_owned());
     shutdown
@@ -151,6 +154,56 @@ async fn a_lost_response_loses_no_job_and_a_silent_server_does_not_fail_the_stop
     assert_stored(&["first", "last"]).await;
 
     server.suspend();
+    stop(replica).await;
+}
+
+#[tokio::test]
+async fn a_connection_that_stays_silent_is_replaced() {
+    let (server, mut producer) = start_redis();
+    let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
+    let replica = start_replica(port, "only");
+
+    until_a_fetch_waits(&mut producer).await;
+    proxy.blackhole_existing();
+    push(&mut producer, "first");
+    push(&mut producer, "last");
+    assert_stored(&["first", "last"]).await;
+    stop(replica).await;
+}
+
+#[tokio::test]
+async fn a_refused_login_is_repeated_but_a_failed_job_keeps_the_connection() {
+    let log = Log::up_to(tracing::Level::WARN);
+    let _capture = log.capture();
+    let (server, mut producer) = start_redis();
+    let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
+    push(&mut producer, "first");
+    IS_DOWN.set(true);
+
+    let client = redis::Client::open(format!("redis://ingest:secret@127.0.0.1:{port}")).unwrap();
+    let replica = start_with(client, "only");
+    until_async("a refusal", || log.text().contains("WRONGPASS")).await;
+    let mut add_user = redis::cmd("ACL");
+    add_user.arg(&["SETUSER", "ingest", "on", ">secret", "~*", "+@all"]);
+    add_user.exec(&mut producer).unwrap();
+    until_async("a fetched job", || REFUSALS.get() > 0).await;
+
+    let connections = proxy.accepted();
+    IS_DOWN.set(false);
+    assert_stored(&["first"]).await;
+    assert_eq!(proxy.accepted(), connections);
+    stop(replica).await;
+}
+
+#[tokio::test]
+async fn a_slow_connect_does_not_block_the_consumer() {
+    let (server, mut producer) = start_redis();
+    push(&mut producer, "first");
+
+    // Longer than the client's default timeout.
+    let (_proxy, port) = Proxy::start(server.port, Duration::from_millis(1_500));
+    let replica = start_replica(port, "only");
+    assert_stored(&["first"]).await;
     stop(replica).await;
 }
 
