@@ -4,8 +4,10 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use health_testkit::harness::WAIT_LIMIT;
+use health_testkit::proxy::Proxy as Link;
 
 use super::file::File;
 use super::mute::Mute;
@@ -149,6 +151,23 @@ fn without_a_ready_node_only_unhealthy_ones_get_requests() {
     b.signal("TERM");
     haproxy.wait_in("last-resort", "node-2", "DOWN", "");
     assert_eq!(get(&url).0, 503);
+}
+
+#[test]
+fn nodes_that_are_all_too_busy_for_the_check_still_get_requests() {
+    let node = Node::start(&["--without-own-checks"]);
+    let (link, slow_port) = Link::start(port(&node).parse().unwrap(), Duration::ZERO);
+    link.delay_responses(Duration::from_millis(500));
+    let busy = format!("127.0.0.1:{slow_port}");
+    let directory = Directory::new("haproxy-busy");
+    let file = File::read("haproxy.cfg").with("timeout check 2s", "timeout check 100ms");
+    let mut haproxy = Proxy::start_with(file, &directory, [&busy, &busy]);
+
+    for node in ["node-1", "node-2"] {
+        haproxy.wait(node, "DOWN", "");
+        haproxy.wait_in("last-resort", node, "UP", "200");
+    }
+    assert_eq!(get(&format!("http://{}/live", haproxy.front)).0, 200);
 }
 
 #[test]
