@@ -211,7 +211,6 @@ fn prometheus_finds_the_pods_of_the_manifest() {
     let mut prometheus = Prometheus::start(config, 1, &directory);
     prometheus.wait("the node's figures, and nothing else", |server| {
         let info = r#"health_node_info{namespace="shop", pod="node-1"}"#;
-        let up = server.query(r#"up{job="health"}"#);
-        server.query(info).is_some() && up.is_some_and(|up| up.len() == 1)
+        server.query(info).is_some() && server.targets() == Some(1)
     });
 }

@@ -98,6 +98,11 @@ impl Answers<'_> {
         (!series.is_empty()).then(|| series.clone())
     }
 
+    /// The number of targets, including those that have not been scraped yet.
+    pub(super) fn targets(&self) -> Option<usize> {
+        Some(self.data("targets")?["activeTargets"].as_array()?.len())
+    }
+
     /// The values of a label, of the series that match.
     pub(super) fn label_values(&self, label: &str, matching: &str) -> Option<Vec<Value>> {
         let data = self.data(&format!(
