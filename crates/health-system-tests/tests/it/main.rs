@@ -26,6 +26,7 @@ mod lag_wait;
 mod node;
 mod openraft;
 mod operations;
+mod outbox_recipe;
 mod page;
 mod process;
 mod rate;
