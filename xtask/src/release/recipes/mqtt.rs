@@ -1,4 +1,5 @@
-//! Runs the MQTT recipe through a deployment and a reconnect, each while its storage is down.
+//! Runs the MQTT recipe through a deployment and a reconnect, each while its storage is down, and
+//! with a broker that refuses its subscription.
 
 use std::path::Path;
 
@@ -34,7 +35,7 @@ pub(super) fn run(sh: &Shell, binary: &Path) -> Result<()> {
         command.args(["-t", "sensors/a"]).stdin(lines).run()
     };
 
-    let broker = start_broker(sh, folder.path(), &port)?;
+    let broker = start_broker(sh, folder.path(), &port, "")?;
     sh.write_file(&outage, "")?;
     let old = start_program()?;
     await_output(&broker, "Sending SUBACK")?;
@@ -58,20 +59,38 @@ pub(super) fn run(sh: &Shell, binary: &Path) -> Result<()> {
     publish("0", "once\n")?;
     await_status(sh, &new, "degraded")?;
     drop(broker);
-    let broker = start_broker(sh, folder.path(), &port)?;
+    let broker = start_broker(sh, folder.path(), &port, "")?;
     await_output(&broker, "Sending SUBACK")?;
     sh.remove_path(&outage)?;
     await_status(sh, &new, "healthy").context("after a reconnect")?;
     await_output(&new, "stored once")?;
-    stop(sh, new)
+    stop(sh, new)?;
+
+    drop(broker);
+    let _broker = start_refusing_broker(sh, folder.path(), &port)?;
+    let refused = start_program()?;
+    await_output(&refused, "the broker refused the subscription")?;
+    await_status(sh, &refused, "degraded")?;
+    stop(sh, refused)
+}
+
+/// Starts a Mosquitto that accepts connections, but no subscriptions.
+fn start_refusing_broker(sh: &Shell, folder: &Path, port: &str) -> Result<Example> {
+    let rules = folder.join("rules.json");
+    sh.write_file(&rules, r#"{"defaultACLAccess":{"subscribe":false}}"#)?;
+    let plugin = format!(
+        "plugin mosquitto_dynamic_security.so\nplugin_opt_config_file {}\n",
+        rules.display()
+    );
+    start_broker(sh, folder, port, &plugin)
 }
 
 /// Starts a Mosquitto that sends its whole backlog at once, and logs each packet.
-fn start_broker(sh: &Shell, folder: &Path, port: &str) -> Result<Example> {
+fn start_broker(sh: &Shell, folder: &Path, port: &str, more: &str) -> Result<Example> {
     let config = folder.join("mosquitto.conf");
     let settings = format!(
         "listener {port} 127.0.0.1\nallow_anonymous true\nset_tcp_nodelay true\n\
-         max_queued_messages 0\nmax_inflight_messages 0\n"
+         max_queued_messages 0\nmax_inflight_messages 0\n{more}"
     );
     sh.write_file(&config, settings)?;
 
