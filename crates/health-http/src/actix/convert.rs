@@ -17,6 +17,8 @@ use crate::body::Body;
 
 /// The head of `request` with another path; `None` if it is malformed.
 pub(super) fn request(request: &ServiceRequest, path: &str) -> Option<Request<()>> {
+    // actix-web has decoded these characters, which would end the path.
+    let path = path.replace('?', "%3F").replace('#', "%23");
     let uri = format!("{path}?{}", request.query_string());
     let mut converted = Request::builder()
         .method(request.method().as_str())

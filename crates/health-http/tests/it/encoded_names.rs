@@ -54,6 +54,8 @@ async fn a_name_is_decoded_once_and_selects_no_other_route() {
         ("/health/groups/%2E%2E%2Fchecks%2Fredis:6379", 404),
         ("/actuator/health/eu:caches%2Fredis:6379", 404),
         ("/health/checks/redis%3", 404),
+        ("/health/checks/redis:6379%3F", 404),
+        ("/health/checks/redis:6379%23", 404),
     ] {
         assert_eq!(status(&endpoints, "GET", path), expected, "{path}");
         assert_eq!(axum_status(&app, path).await, expected, "{path}");
