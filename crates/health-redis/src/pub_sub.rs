@@ -27,6 +27,15 @@ use crate::error::{adapter_error, server_error};
 /// If the server rejects the login of a subscription, the check is degraded while the connection
 /// for publishing responds, and unhealthy after the
 /// [grace period](health_checks::server#rejected-logins).
+///
+/// # The service's own subscriptions
+///
+/// The check uses other connections than the service's subscriptions, so it stays healthy if one of
+/// those dies silently. To detect that, send a ping on the subscription's connection after 15 s
+/// without a message, and subscribe again if the ping fails.
+///
+/// In a worker, wrap the ping and the subscribe call in an `attempt` each, with a timeout. Give
+/// both attempts the same name, so that a successful subscription clears the ping's failure.
 #[must_use = "it does nothing until a check uses it"]
 pub struct RedisPubSub {
     connector: Arc<Connector>,

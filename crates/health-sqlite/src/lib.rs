@@ -16,8 +16,11 @@
 //! library, or else the system's is linked. The store needs SQLite 3.35.
 //!
 //! Each connection accesses its file on a separate thread, so a disk that hangs does not block the
-//! runtime. If your service also uses `rusqlite`, both must depend on the same version of
-//! `libsqlite3-sys`.
+//! runtime.
+//!
+//! Cargo allows only one version of `libsqlite3-sys`. This crate accepts the same versions as sqlx
+//! 0.9, which covers sqlx 0.8, diesel, and `rusqlite` 0.32 to 0.43. With any other version, write
+//! the check yourself with `blocking_fn`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod check;
