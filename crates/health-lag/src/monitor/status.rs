@@ -47,7 +47,8 @@ pub struct FollowerStatus {
     #[serde(serialize_with = "optional_seconds", rename = "lag_at_most_seconds")]
     pub lag_at_most: Option<Duration>,
     /// The predicted lag, 60 s ahead by default; `None` if the lag is not known. While a backlog
-    /// [drains](crate#after-a-bulk-write), the lag may peak above this value before it falls.
+    /// [drains](crate::prediction#after-a-bulk-write), the lag may peak above this value before it
+    /// falls.
     pub predicted: Option<Forecast>,
     /// The evidence on which the lag is based; `None` before the first sample.
     pub evidence: Option<Evidence>,
@@ -70,8 +71,8 @@ pub struct FollowerStatus {
     pub applied_per_second: Option<f64>,
     /// The growth of the lag in seconds per second. It is negative if the lag shrinks, 0 unless the
     /// samples clearly show a change, and `None` if the lag is unknown. After a bulk write it is
-    /// about 1, even while the backlog shrinks. [Far beyond](crate#far-behind) the critical limit,
-    /// it is a mean over minutes.
+    /// about 1, even while the backlog shrinks. [Far beyond](crate::prediction#far-behind) the
+    /// critical limit, it is a mean over minutes.
     pub growth: Option<f64>,
     /// The time for which the follower has been behind without progress; `None` if it is not
     /// behind.
@@ -100,22 +101,24 @@ pub struct FollowerStatus {
     pub critical: Duration,
     /// The time until the lag reaches the critical limit, at the current rate.
     ///
-    /// While a backlog [drains](crate#after-a-bulk-write), the calculation allows for a follower
-    /// that becomes 20 % slower. So in a close case this field announces a breach, although the
-    /// [predicted](Self::predicted) lag, which assumes the current rate, never reaches the limit.
+    /// While a backlog [drains](crate::prediction#after-a-bulk-write), the calculation allows for a
+    /// follower that becomes 20 % slower. So in a close case this field announces a breach,
+    /// although the [predicted](Self::predicted) lag, which assumes the current rate, never reaches
+    /// the limit.
     pub breach: Crossing,
     /// Whether the lag has reached the warning limit, and is predicted to reach the critical limit
     /// within the [horizon](crate::LagOptions::horizon). It is `false` while the
     /// [`level`](Self::level) is critical.
     pub breach_predicted: bool,
     /// The time until the follower has caught up, at the current rate. While a backlog
-    /// [drains](crate#after-a-bulk-write), this is known even if the lag still grows.
+    /// [drains](crate::prediction#after-a-bulk-write), this is known even if the lag still grows.
     ///
-    /// [Far beyond](crate#far-behind) the critical limit, the rate is a mean over minutes. The time
-    /// then holds steady through the leader's checkpoints, but follows a lasting change later.
+    /// [Far beyond](crate::prediction#far-behind) the critical limit, the rate is a mean over
+    /// minutes. The time then holds steady through the leader's checkpoints, but follows a lasting
+    /// change later.
     ///
-    /// A [new monitor](crate#in-a-new-monitor) knows this time even while the lag is only a lower
-    /// bound.
+    /// A [new monitor](crate::prediction#in-a-new-monitor) knows this time even while the lag is
+    /// only a lower bound.
     pub catch_up: Crossing,
     /// The number of samples.
     pub samples: u64,
