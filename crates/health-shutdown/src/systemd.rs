@@ -1,4 +1,7 @@
 //! Notifies systemd that the service is ready, alive or stopping, as `sd_notify(3)` describes.
+//!
+//! The `sd-notify` crate is not used, because its socket blocks, and it cannot address the abstract
+//! sockets that containers use.
 
 use std::ffi::OsStr;
 use std::fmt::Write;

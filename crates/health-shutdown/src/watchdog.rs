@@ -25,7 +25,8 @@ use health_core::integration::util::spawn_thread;
 use crate::clock;
 
 /// How long the watchdog waits beyond the deadline. A shutdown that uses all its time can still
-/// return its report.
+/// return its report. The recommended deadlines leave as little as 1 s until SIGKILL, so the margin
+/// must be shorter than that.
 const MARGIN: Duration = Duration::from_millis(500);
 /// How long the process may take to exit after a worker has hung. Its runtime may wait for that
 /// worker forever.
