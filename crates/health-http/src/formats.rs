@@ -50,16 +50,38 @@ table! {
     /// This crate's own JSON, which has the most detail. Its name is `native`.
     Native = native,
     /// The IETF's `application/health+json` draft, as in `{"status":"pass"}`. Its name is `ietf`.
+    ///
+    /// A check appears under the `NAME:responseTime` key, in milliseconds, and a reporter under
+    /// `NAME:state`, as text. The draft uses the colon as a separator, so a colon within a name is
+    /// written as `%3A`. `componentId` has the unchanged name.
+    ///
+    /// To set the `componentType`, tag the check as `datastore` or `system`; the default is
+    /// `component`. A check without a result has the value `null` and no `time`. A passing check
+    /// has an `output` only while a threshold delays its failure.
     Ietf = ietf,
     /// Spring Boot Actuator's JSON, as in `{"status":"UP"}`. Its name is `actuator`.
+    ///
+    /// `description` holds the node's message, or the reason why a check is not healthy. `details`
+    /// are the check's details, including `null` values.
     Actuator = actuator,
     /// The plain text of Kubernetes' own servers, as in `ok`. Its name is `kubernetes`.
     Kubernetes = kubernetes,
     /// JSON in which each component is `ready`, `affected` or `not_ready`. Its name is
     /// `components`.
+    ///
+    /// Each component has the `details` of its check, and a `message` if it is not ready. A node in
+    /// maintenance has a `message` too. Once the node has stopped, its report says `shut_down`.
     Components = components,
     /// Eclipse MicroProfile Health's JSON, as in `{"status":"UP","checks":[]}`. Its name is
     /// `microprofile`.
+    ///
+    /// `data` holds the check's details. Nested values are written as a JSON string, and `null`
+    /// values are left out. A check that is not healthy, or whose latest result was not, also has a
+    /// `message` and a `cause` there, unless it has details with these names. Maintenance appears
+    /// as a check named `maintenance`.
+    ///
+    /// Unlike in the specification, the probes do not list their checks, and a check that is `DOWN`
+    /// takes the node `DOWN` only if it is critical.
     MicroProfile = microprofile,
 }
 
@@ -122,7 +144,8 @@ pub(crate) struct Subject<'a> {
     pub(crate) uptime: Duration,
     /// Whether the Kubernetes format lists the checks even if the subject passes.
     pub(crate) verbose: bool,
-    /// The checks that `?exclude=` names. They count as healthy.
+    /// The checks that `?exclude=` names. They count as healthy, because leaving out a healthy one
+    /// could break the quorum of a group. As in Kubernetes, excluding never makes the result worse.
     pub(crate) excluded: &'a BTreeSet<String>,
 }
 

@@ -1,7 +1,7 @@
 //! Spring Boot Actuator's health endpoint, version 3 of its media type.
 //!
-//! A status is `UP`, `DOWN`, `OUT_OF_SERVICE` or `UNKNOWN`, and has a `description` if something is
-//! wrong. Spring has no degraded status: that is `UP` with a description.
+//! Its paths have their own prefix, because `/health/{component}` could not tell a check named
+//! `ready` from the probe.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

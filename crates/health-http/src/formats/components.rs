@@ -1,8 +1,4 @@
 //! JSON with the status of the node and that of each component.
-//!
-//! `{"status":"ready","components":{NAME:{"status":…,"details":…}}}`, where a status is one of
-//! `not_ready`, `ready`, `affected`, `shutting_down`, `shut_down`, `panicked`. A component that is
-//! not ready has a `message`, and so has a node in maintenance.
 
 use std::borrow::Cow;
 

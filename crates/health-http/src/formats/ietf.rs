@@ -1,9 +1,5 @@
-//! `application/health+json` of draft-inadarei-api-health-check-06.
-//!
-//! `pass` and `warn` have the code 200, `fail` has 503 (section 3.1). A key of `checks` is
-//! `{componentName}:{measurementName}` (section 4): `responseTime` in milliseconds for a check,
-//! `state` as text for a reporter. A colon in a name is written `%3A` there, because the draft uses
-//! it as the separator; `componentId` is the unchanged name.
+//! `application/health+json` of draft-inadarei-api-health-check-06. Section 3.1 defines the status
+//! codes, and section 4 the keys of `checks`.
 
 use std::borrow::Cow;
 use std::time::Duration;

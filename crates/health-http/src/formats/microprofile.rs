@@ -1,9 +1,4 @@
 //! The wire format of Eclipse MicroProfile Health 4 (appendix B).
-//!
-//! A status is `UP` or `DOWN`. `checks` is always there. A value in `data` is a string, a number or
-//! a boolean: nested details are written as a string of JSON, `null` is left out. A check that is
-//! not healthy, or whose latest result was not, also has `message` and `cause` in `data`, unless it
-//! has details of that name.
 
 use health_core::{CheckState, model::Cause};
 use serde::Serialize;
