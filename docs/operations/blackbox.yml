@@ -32,7 +32,7 @@ modules:
       method: GET
       valid_status_codes: [200]
       follow_redirects: false
-      # If the node runs with `--token-file`, /health requires a token (/ready and /live do not):
+      # With `require_token` (the node's `--token-file`), /health requires a token (/ready and /live do not):
       # authorization: { credentials_file: /etc/prometheus/health.token }
       fail_if_body_not_matches_regexp:
         - '^\{"status":"healthy"'

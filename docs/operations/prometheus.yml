@@ -13,7 +13,7 @@ scrape_configs:
   # The metrics of each node. The alerts use the name of this job.
   - job_name: health
     metrics_path: /metrics
-    # If the nodes run with `--token-file`, /metrics requires a token:
+    # If a token protects the details (the node's `--token-file`), /metrics requires it:
     # authorization: { credentials_file: /etc/prometheus/health.token }
     static_configs:
       - targets: ["127.0.0.1:8080"]
