@@ -38,6 +38,9 @@
 //! [`close_streams`](health_core::Health::close_streams), because tonic would otherwise wait for
 //! them.
 //!
+//! Without `health-shutdown`, run tonic's own server with `health-http`'s `DrainLayer`. Call
+//! `Health::begin_shutdown` at the signal, and `close_streams` when the server should stop.
+//!
 //! The guide "tonic", `docs/tonic.md` in the repository, covers the shutdown, endless streams,
 //! Kubernetes, reflection and tonic versions before 0.14.
 #![cfg_attr(docsrs, feature(doc_cfg))]

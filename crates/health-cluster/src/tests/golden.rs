@@ -1,6 +1,16 @@
 //! Records as releases have stored them. Each must open in every later release, so add a record for
 //! each new shape, and never change or remove one: see `docs/compatibility.md`.
 
+// Two consecutive minor releases share a store, so the records follow these rules:
+//
+// - A release may add a field or a value. It does not remove or change one that the previous
+//   release relies on.
+// - If a new field is missing, members behave as they did before it existed. An older member never
+//   writes the field, and may drop it when it rewrites a shared record.
+// - A record includes the timings that are needed to interpret it.
+// - The order in which members are preferred as leader stays the same. With two different orders,
+//   members would hand the leadership back and forth.
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
