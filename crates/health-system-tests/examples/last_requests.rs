@@ -154,10 +154,10 @@ async fn billed_task(State(app): State<App>) -> Body {
 
 async fn spawning(State(app): State<App>) {
     println!("began spawning");
-    let _meter = DropGuard::new(app.shutdown, |shutdown| {
-        shutdown.spawn_task("usage", async {
-            sleep(Duration::from_millis(100)).await;
-            println!("stored spawning");
+    let _meter = DropGuard::new(app, |app| {
+        app.shutdown.spawn_task("usage", async move {
+            sleep(Duration::from_millis(80)).await;
+            let _ = app.records.send("spawning".to_owned()).await;
         });
     });
     pending::<()>().await;

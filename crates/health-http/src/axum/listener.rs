@@ -69,8 +69,8 @@ impl<L: Listener> Listener for OwningListener<L> {
             return (self.connections.adopt(io), address);
         }
 
-        // hyper would drop a connection from which it has read nothing.
-        self.connections.wait_for_first_bytes().await;
+        // hyper would take a connection for idle if it has not read its request yet.
+        self.connections.wait_for_unread_requests().await;
         self.serving = None;
         pending().await
     }

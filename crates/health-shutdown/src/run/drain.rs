@@ -10,7 +10,7 @@ use health_core::integration::requests::announce_cut;
 use health_core::integration::util::lock;
 use health_core::model::Phase;
 use tokio::task::AbortHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout, timeout_at};
 
 use super::with_progress_log;
 use crate::clock;
@@ -69,6 +69,7 @@ pub(super) async fn drain_tasks(shutdown: &Inner, progress: &ShutdownProgress, l
 
     // A handler may block its thread, or ignore its WebSocket. The later steps pay for that wait.
     let limit = grace_period(shutdown.deadline.saturating_sub(progress.elapsed()));
+    let end = (clock::instant() + limit).into();
     let dropped = async {
         while servers.iter().any(|server| server.has_requests())
             || !tasks.iter().all(AbortHandle::is_finished)
@@ -76,9 +77,14 @@ pub(super) async fn drain_tasks(shutdown: &Inner, progress: &ShutdownProgress, l
             sleep(POLL_INTERVAL).await;
         }
     };
-    if timeout(limit, dropped).await.is_err() && !limit.is_zero() {
+    if timeout_at(end, dropped).await.is_err() && !limit.is_zero() {
         shutdown.log.write(|| {
             emit::warn!("some requests or tasks keep running although they were cut off");
         });
+    }
+
+    // A destructor cannot wait, so it may send from a new task. A slower task runs beside the workers.
+    if left.phase == Phase::DrainInFlight {
+        let _ = timeout_at(end, shutdown.tasks.wait_after_cut()).await;
     }
 }

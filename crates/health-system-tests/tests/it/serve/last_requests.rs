@@ -25,11 +25,9 @@ impl Service {
     }
 
     fn send(&self, line: &str, headers: &str) -> TcpStream {
-        let mut stream = TcpStream::connect(self.address()).unwrap();
+        let stream = TcpStream::connect(self.address()).unwrap();
         stream.set_read_timeout(Some(WAIT_LIMIT)).unwrap();
-        let request = format!("{line} HTTP/1.1\r\nhost: a\r\n{headers}\r\n");
-        stream.write_all(request.as_bytes()).unwrap();
-        stream
+        send_on(stream, line, headers)
     }
 
     /// Requests the route with this name, and waits until its work has begun.
@@ -62,6 +60,12 @@ impl Service {
     }
 }
 
+fn send_on(mut stream: TcpStream, line: &str, headers: &str) -> TcpStream {
+    let request = format!("{line} HTTP/1.1\r\nhost: a\r\n{headers}\r\n");
+    stream.write_all(request.as_bytes()).unwrap();
+    stream
+}
+
 fn rest_of(mut stream: TcpStream) -> Vec<u8> {
     let mut rest = Vec::new();
     let _ = stream.read_to_end(&mut rest);
@@ -71,7 +75,7 @@ fn rest_of(mut stream: TcpStream) -> Vec<u8> {
 #[test]
 fn the_destructor_of_a_request_that_is_cut_off_reaches_the_worker() {
     let stop = |server| {
-        let mut service = Service::start(&[server, "12"]);
+        let mut service = Service::start(&[server, "25"]);
         let names = ["handler", "stream", "task", "spawning"];
         let clients = names.map(|name| service.begin(name));
 
@@ -107,11 +111,16 @@ fn stop_with_a_blocked_handler() {
 fn the_requests_that_wait_in_the_kernel_at_a_stop_are_served() {
     for _ in 0..5 {
         let service = Service::start(&["axum", "25"]);
-        service.0.wait_for("/readyz", 200);
+        let mut kept: Vec<_> = (0..50).map(|_| service.send("GET /", "")).collect();
+        for stream in &mut kept {
+            read_until(stream, b"done");
+        }
 
-        // The process finds the connections and the signal at the same time.
+        // The process finds the requests and the signal at the same time.
         service.0.signal("STOP");
-        let clients: Vec<_> = (0..100).map(|_| service.send("POST /", "")).collect();
+        let kept = kept.into_iter().map(|stream| send_on(stream, "POST /", ""));
+        let fresh = (0..50).map(|_| service.send("POST /", ""));
+        let clients: Vec<_> = kept.chain(fresh).collect();
         service.0.signal("TERM");
         service.0.signal("CONT");
 
