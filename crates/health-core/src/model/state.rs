@@ -22,6 +22,7 @@ use crate::model::status::{Cause, CheckStatus, Impact, Probe, Status};
 /// belong to the latest result, even if that result has not changed the status yet. The state
 /// serializes as one check of the JSON at `/health`.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct CheckState {
     pub(crate) spec: Arc<Spec>,
     pub(crate) reporter: bool,

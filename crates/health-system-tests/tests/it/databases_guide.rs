@@ -187,17 +187,20 @@ async fn logins_with_auth_query_wait_where_the_guide_says_so() {
 }
 
 #[tokio::test]
-async fn a_service_starts_while_redis_is_down_and_uses_it_later() {
+async fn a_service_starts_while_redis_is_down_but_not_after_a_refused_login() {
     let mut server = Server::start(|directory, port| {
         let mut command = Command::new("redis-server");
         command.args(["--bind", "127.0.0.1", "--save", "", "--port"]);
         command.arg(port.to_string()).current_dir(directory);
         command
     });
-    server.stop(Signal::TERM);
-
     let health = Health::new();
-    let mut cache = connect_cache(&health, &format!("redis://127.0.0.1:{}", server.port)).unwrap();
+    let refused = format!("redis://app:wrong@127.0.0.1:{}", server.port);
+    assert!(connect_cache(&health, &refused).await.is_err());
+
+    server.stop(Signal::TERM);
+    let url = format!("redis://127.0.0.1:{}", server.port);
+    let mut cache = connect_cache(&health, &url).await.unwrap();
     health.start().unwrap();
     // The manager gives up its first series of attempts.
     let mut ping = async || redis::cmd("PING").exec_async(&mut cache).await;
