@@ -83,7 +83,7 @@ fn fast_tcp_settings() -> Vec<String> {
 async fn the_tcp_settings_of_pgbouncer_spare_a_client_that_reads_slowly() {
     const ROWS: usize = 300;
     let settings = fast_tcp_settings();
-    assert!(!settings.is_empty());
+    assert_ne!(settings.len(), 0);
     let server = postgres::start().await;
     let pooler = postgres::start_pooler_with(server.port, "app", &settings.join("\n"));
     let pool = PgPool::connect_lazy(&postgres::address("app", pooler.port)).unwrap();
@@ -179,7 +179,7 @@ async fn logins_with_auth_query_wait_where_the_guide_says_so() {
 
     let is_case = |line: &&str| line.starts_with("| `auth_user = ");
     let rows: Vec<_> = GUIDE.lines().filter(is_case).collect();
-    assert!(!rows.is_empty());
+    assert_ne!(rows.len(), 0);
     for row in rows {
         assert_logins_wait_as_in(row, &server).await;
     }
