@@ -15,6 +15,14 @@ fn systemd_finds_no_fault_with_the_unit() {
     assert!(good && output.trim().is_empty(), "{output}");
 }
 
+/// Manual starts count towards the limit too, so `RestartSec` alone does not keep a crash loop
+/// below it.
+#[test]
+fn the_unit_has_no_start_limit() {
+    let unit = File::read("health.service");
+    assert!(unit.text().contains("\nStartLimitIntervalSec=0\n"));
+}
+
 /// With `DynamicUser`, any other directory is read-only, or deleted at the stop.
 #[test]
 fn the_service_runs_in_its_state_directory() {
