@@ -1,5 +1,8 @@
 # Modules of the blackbox exporter, which probes nodes from outside.
 # They do not follow redirects, because a node sends none.
+#
+# The exporter tries only one address of a host name, by default the IPv6 one, which a node on 0.0.0.0 refuses. So the
+# modules prefer IPv4. Write `ip6` if a name has both addresses, and the node is reachable only over IPv6.
 
 modules:
   # Is the node ready for traffic? The body is checked too, so that a page of a proxy with code 200 does not pass.
@@ -10,6 +13,7 @@ modules:
       method: GET
       valid_status_codes: [200]
       follow_redirects: false
+      preferred_ip_protocol: ip4
       fail_if_body_not_matches_regexp:
         - '"ready":true'
 
@@ -21,6 +25,7 @@ modules:
       method: GET
       valid_status_codes: [200]
       follow_redirects: false
+      preferred_ip_protocol: ip4
       fail_if_body_not_matches_regexp:
         - '"live":true'
 
@@ -32,6 +37,7 @@ modules:
       method: GET
       valid_status_codes: [200]
       follow_redirects: false
+      preferred_ip_protocol: ip4
       # With `require_token` (the node's `--token-file`), /health requires a token (/ready and /live do not):
       # authorization: { credentials_file: /etc/prometheus/health.token }
       fail_if_body_not_matches_regexp:

@@ -1,5 +1,7 @@
 //! The blackbox exporter probes a node.
 
+use health_testkit::skip::{self, Need};
+
 use super::file::File;
 use super::pair::{Pair, host};
 use super::program::{Program, free_address, get, run};
@@ -24,10 +26,11 @@ fn exporter(file: &File, directory: &Directory) -> (Program, String) {
 
 /// Whether a probe succeeds, and its status code.
 fn probe(exporter: &str, module: &str, node: &Node, path: &str) -> (String, String) {
-    let url = format!(
-        "http://{exporter}/probe?module={module}&target={}{path}",
-        node.address
-    );
+    probe_url(exporter, module, &format!("{}{path}", node.address))
+}
+
+fn probe_url(exporter: &str, module: &str, target: &str) -> (String, String) {
+    let url = format!("http://{exporter}/probe?module={module}&target={target}");
     let (_, figures) = get(&url);
     let figure = |name: &str| {
         figures
@@ -80,6 +83,43 @@ fn the_exporter_sees_what_a_prober_sees() {
     node.wait_for("/ready", 503);
     assert_eq!(probe("health_ready", "/ready"), is("0", "503"));
     assert_eq!(probe("health_live", "/live"), is("1", "200"));
+}
+
+/// Mounts the `hosts` file of the current directory at `/etc/hosts`, and executes its arguments.
+const WITH_HOSTS: &str = "mount --bind hosts /etc/hosts && exec \"$@\"";
+
+#[test]
+fn a_node_on_ipv4_passes_under_a_name_that_also_has_an_ipv6_address() {
+    let namespaces = ["--map-root-user", "--mount"];
+    if !skip::can_run_under(Need::MountNamespace, "unshare", &namespaces) {
+        return;
+    }
+
+    let directory = Directory::new("dual-stack");
+    let hosts = "127.0.0.1 localhost\n::1 localhost\n";
+    std::fs::write(directory.path("hosts"), hosts).unwrap();
+    let file = File::read("blackbox.yml").put(&directory);
+    let config = format!("--config.file={file}");
+    let address = free_address();
+    let listen = format!("--web.listen-address={address}");
+
+    let mut arguments = namespaces.to_vec();
+    arguments.extend(["sh", "-c", WITH_HOSTS, "sh"]);
+    arguments.extend(["prometheus-blackbox-exporter", &config, &listen]);
+    let mut exporter = Program::start(&directory, "unshare", &arguments);
+
+    let node = Node::start(&["--without-own-checks"]);
+    let (_, port) = node.address.rsplit_once(':').unwrap();
+    for (module, path) in [
+        ("health_ready", "/ready"),
+        ("health_live", "/live"),
+        ("health_healthy", "/health"),
+    ] {
+        let target = format!("http://localhost:{port}{path}");
+        exporter.wait(module, || {
+            probe_url(&address, module, &target) == is("1", "200")
+        });
+    }
 }
 
 #[test]
