@@ -63,9 +63,11 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 2
             failureThreshold: 3
+          # These fit the example. Measure your service: above the memory limit it is killed without a shutdown.
           resources:
             requests: { cpu: 50m, memory: 32Mi }
             limits: { memory: 128Mi }
+          # A service that writes temporary files also needs the `tmp` volume of kubernetes.yaml.
           securityContext:
             runAsNonRoot: true
             runAsUser: 65532

@@ -1,5 +1,7 @@
 # The permissions for prometheus.kubernetes.yml. It discovers pods in all namespaces, so a Role is not enough.
 # Replace the `monitoring` namespace, and run Prometheus with `serviceAccountName: prometheus`.
+#
+# The ClusterRole lets Prometheus read the spec of every pod, including a password in its `env` or `args`.
 
 apiVersion: v1
 kind: ServiceAccount

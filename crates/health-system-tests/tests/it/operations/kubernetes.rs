@@ -183,7 +183,7 @@ fn prometheus_finds_the_pods_of_the_manifest() {
         });
         let annotations = pod["metadata"]["annotations"].as_object().unwrap();
         for (key, value) in annotations {
-            let key = key.replace(['.', '/'], "_");
+            let key = key.replace(['.', '/', '-'], "_");
             labels[format!("__meta_kubernetes_pod_annotation_{key}")] = value.clone();
         }
         json!({ "targets": [address], "labels": labels })
