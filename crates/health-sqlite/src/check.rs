@@ -51,8 +51,9 @@ const FAILED_STATEMENT: &str = ": SQL logic error";
 /// another container, it notices a lock only if the writer has a journal on disk.
 ///
 /// The check only reads, because taking the write lock would make the service's transactions fail.
-/// So it does not notice a stuck writer in WAL mode, where writers do not block readers. To check
-/// that the file's directory is writable and has space left, use `DiskCheck::require_writable` from
+/// So it does not notice a stuck writer in WAL mode, where writers do not block readers. To notice
+/// one, add a custom check that writes through your service's writer. To check that the file's
+/// directory is writable and has space left, use `DiskCheck::require_writable` from
 /// `health-checks`.
 ///
 /// # When the file is open

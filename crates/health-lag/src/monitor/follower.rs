@@ -225,7 +225,8 @@ impl Follower {
     }
 
     /// Removes the follower from its monitor, and resolves its alerts. Call it when you retire a
-    /// follower whose samples you push.
+    /// follower whose samples you push. Until then its name stays taken, so in a cluster's job call
+    /// it in a `Drop`, because a lost lease drops the job.
     ///
     /// A polled follower returns if its source lists it, or if it is
     /// [expected](crate::Poller::expect_follower).

@@ -142,6 +142,9 @@ impl MysqlHeartbeat {
     /// | is in the same Galera cluster | |
     /// | is in the same replication group | `SELECT` on `performance_schema.replication_group_members` |
     ///
+    /// `REPLICATION MASTER ADMIN` also lets the user change the server's replication settings, and
+    /// `REPLICATION SLAVE` lets it read the whole binary log.
+    ///
     /// While the replica is not connected, its lag grows as if the heartbeats were written. Any
     /// other setup needs [`indirect_replication`](Self::indirect_replication).
     pub fn enable_writes(mut self) -> Self {
