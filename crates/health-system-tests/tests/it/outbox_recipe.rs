@@ -59,12 +59,16 @@ async fn until_found(client: &Client, query: &str) {
     timeout(WAIT_LIMIT, found).await.expect(query);
 }
 
-/// Sends one mail, so that the claim is a prepared statement, and then locks the table until a
-/// claim waits.
+/// Waits for a first mail to be sent, and then locks the table until a claim waits.
 async fn block_a_claim(client: &Client) {
     let insert = "INSERT INTO outbox (mail) VALUES ('first')";
     client.batch_execute(insert).await.unwrap();
     until_found(client, "SELECT WHERE NOT EXISTS (TABLE outbox)").await;
+
+    // On a connection that has yet to prepare the claim, the lock would block only that step.
+    let all_have_claimed = "SELECT FROM pg_stat_activity \
+        WHERE usename = 'app' AND pid <> pg_backend_pid() HAVING every(query LIKE 'UPDATE%')";
+    until_found(client, all_have_claimed).await;
 
     client.batch_execute("BEGIN; LOCK outbox").await.unwrap();
     until_found(client, "SELECT FROM pg_locks WHERE NOT granted").await;
