@@ -1,6 +1,6 @@
 //! A worker that sends the mails in the `outbox` table: as the recipe shows, and by hand.
 
-use sqlx::PgPool;
+use sqlx::{FromRow, PgPool};
 use tokio::time::{Duration, sleep};
 
 /// The code of `docs/recipes/outbox.md`.
@@ -27,8 +27,8 @@ pub(crate) async fn deliver_by_hand(pool: PgPool) {
 }
 
 async fn deliver_due_mails(pool: &PgPool) -> anyhow::Result<()> {
-    let claim = || sqlx::query_as::<_, (i64, String)>(guide::CLAIM).fetch_optional(pool);
-    while let Some((id, mail)) = claim().await? {
+    while let Some(row) = sqlx::raw_sql(guide::CLAIM).fetch_optional(pool).await? {
+        let (id, mail) = <(i64, String)>::from_row(&row)?;
         send(&mail).await?;
         let delete = sqlx::query("DELETE FROM outbox WHERE id = $1").bind(id);
         delete.execute(pool).await?;

@@ -5,8 +5,11 @@ use std::cell::RefCell;
 use health_core::Health;
 use health_shutdown::Shutdown;
 use health_testkit::harness::{WAIT_LIMIT, until_async};
+use health_testkit::log::Log;
 use health_testkit::postgres;
 use health_testkit::proxy::Proxy;
+use sqlx::PgPool;
+use tokio::sync::Mutex;
 use tokio::time::{Duration, sleep, timeout};
 use tokio_postgres::Client;
 
@@ -21,9 +24,14 @@ thread_local! {
     static SENT: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
-#[expect(clippy::unused_async, reason = "the recipe awaits it")]
+/// Sending the `held` mail lasts until this is unlocked.
+static HOLD: Mutex<()> = Mutex::const_new(());
+
 async fn send(mail: &str) -> anyhow::Result<()> {
     SENT.with_borrow_mut(|sent| sent.push(mail.to_owned()));
+    if mail == "held" {
+        drop(HOLD.lock().await);
+    }
     Ok(())
 }
 
@@ -36,7 +44,8 @@ async fn create_table(client: &Client) {
 fn start_replica(port: u16) -> Shutdown {
     let builder = Shutdown::builder(&Health::new()).drain_delay(Duration::ZERO);
     let replica = builder.install().unwrap();
-    let deliver = |worker| recipe::deliver(worker, postgres::address("app", port));
+    let pool = PgPool::connect_lazy(&postgres::address("app", port)).unwrap();
+    let deliver = |worker| recipe::deliver(worker, pool);
     replica
         .spawn_worker("outbox", Duration::from_mins(1), deliver)
         .unwrap();
@@ -59,21 +68,6 @@ async fn until_found(client: &Client, query: &str) {
     timeout(WAIT_LIMIT, found).await.expect(query);
 }
 
-/// Waits for a first mail to be sent, and then locks the table until a claim waits.
-async fn block_a_claim(client: &Client) {
-    let insert = "INSERT INTO outbox (mail) VALUES ('first')";
-    client.batch_execute(insert).await.unwrap();
-    until_found(client, "SELECT WHERE NOT EXISTS (TABLE outbox)").await;
-
-    // On a connection that has yet to prepare the claim, the lock would block only that step.
-    let all_have_claimed = "SELECT FROM pg_stat_activity \
-        WHERE usename = 'app' AND pid <> pg_backend_pid() HAVING every(query LIKE 'UPDATE%')";
-    until_found(client, all_have_claimed).await;
-
-    client.batch_execute("BEGIN; LOCK outbox").await.unwrap();
-    until_found(client, "SELECT FROM pg_locks WHERE NOT granted").await;
-}
-
 #[tokio::test]
 async fn a_claim_does_not_read_the_whole_backlog() {
     let server = postgres::start().await;
@@ -82,7 +76,8 @@ async fn a_claim_does_not_read_the_whole_backlog() {
     let backlog = "INSERT INTO outbox (mail) SELECT generate_series(1, 10000); ANALYZE outbox";
     client.batch_execute(backlog).await.unwrap();
 
-    let explain = format!("EXPLAIN {}", recipe::CLAIM);
+    let (_, update) = recipe::CLAIM.split_once(';').unwrap();
+    let explain = format!("EXPLAIN {update}");
     let rows = client.query(&explain, &[]).await.unwrap();
     let plan: String = rows.iter().map(|row| row.get::<_, &str>(0)).collect();
     assert!(!plan.contains("Seq Scan"), "{plan}");
@@ -94,37 +89,42 @@ async fn a_connection_that_falls_silent_in_a_query_is_left_behind() {
     let client = postgres::client(server.port).await;
     create_table(&client).await;
     let (proxy, port) = Proxy::start(server.port, Duration::ZERO);
+    client.batch_execute("BEGIN; LOCK outbox").await.unwrap();
     let replica = start_replica(port);
-    block_a_claim(&client).await;
+    until_found(&client, "SELECT FROM pg_locks WHERE NOT granted").await;
 
     proxy.blackhole_existing();
     client.batch_execute("COMMIT").await.unwrap();
-    let insert = "INSERT INTO outbox (mail) VALUES ('second')";
+    let insert = "INSERT INTO outbox (mail) VALUES ('first')";
     client.batch_execute(insert).await.unwrap();
 
-    until_async("the second mail", || SENT.with_borrow(Vec::len) == 2).await;
+    until_async("the mail", || SENT.with_borrow(Vec::len) == 1).await;
     stop(replica).await;
-    assert_eq!(SENT.take(), ["first", "second"]);
 }
 
 #[tokio::test]
-async fn a_claim_that_has_timed_out_behind_a_lock_delays_no_mail() {
+async fn a_long_lock_repeats_no_mail_and_keeps_only_one_connection() {
+    let log = Log::up_to(tracing::Level::WARN);
+    let _capture = log.capture();
     let server = postgres::start().await;
     let client = postgres::client(server.port).await;
     create_table(&client).await;
-    let replica = start_replica(server.port);
-    block_a_claim(&client).await;
-
-    // The stop waits until the claim has timed out.
-    let insert = "INSERT INTO outbox (mail) VALUES ('second')";
+    let insert = "INSERT INTO outbox (mail) VALUES ('held')";
     client.batch_execute(insert).await.unwrap();
-    stop(replica).await;
-    let has_timed_out = "SELECT FROM pg_locks WHERE waitstart < clock_timestamp() - interval '10s'";
-    until_found(&client, has_timed_out).await;
 
-    // The second lock waits for the abandoned claim.
-    let unlock = "COMMIT; BEGIN; LOCK outbox";
-    client.batch_execute(unlock).await.unwrap();
-    let due = "SELECT FROM outbox WHERE due <= now()";
-    assert_eq!(client.query(due, &[]).await.unwrap().len(), 1);
+    let hold = HOLD.lock().await;
+    let replica = start_replica(server.port);
+    until_async("the mail", || SENT.with_borrow(Vec::len) == 1).await;
+    client.batch_execute("BEGIN; LOCK outbox").await.unwrap();
+    drop(hold);
+
+    // The `DELETE` times out, and then the server ends a claim.
+    let waiting = "SELECT FROM pg_locks WHERE NOT granted";
+    until_found(&client, &format!("{waiting} OFFSET 1")).await;
+    stop(replica).await;
+    assert!(log.text().contains("failed to update"), "{}", log.text());
+    assert_eq!(client.query(waiting, &[]).await.unwrap().len(), 1);
+
+    client.batch_execute("COMMIT").await.unwrap();
+    until_found(&client, "SELECT WHERE NOT EXISTS (TABLE outbox)").await;
 }
