@@ -65,7 +65,7 @@ async fn until_found(client: &Client, query: &str) {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    timeout(WAIT_LIMIT, found).await.expect(query);
+    assert!(timeout(WAIT_LIMIT, found).await.is_ok(), "no row: {query}");
 }
 
 #[tokio::test]
