@@ -42,7 +42,11 @@ fn its_rediss_connection_works_and_ours_uses_its_provider() {
         let url = format!("rediss://localhost:{}", server.port);
         block_on(async {
             let client = redis::Client::open(url.as_str()).unwrap();
-            let mut connection = client.get_multiplexed_async_connection().await.unwrap();
+            // A busy machine can exceed the default timeouts of a second or less.
+            let config = redis::AsyncConnectionConfig::new().set_connection_timeout(None);
+            let config = config.set_response_timeout(None);
+            let connecting = client.get_multiplexed_async_connection_with_config(&config);
+            let mut connection = connecting.await.unwrap();
             let ping = redis::cmd("PING");
             ping.exec_async(&mut connection).await.unwrap();
             passes(RedisCheck::new(client)).await;
