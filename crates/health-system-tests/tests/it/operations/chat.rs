@@ -99,12 +99,12 @@ fn deploy(file: &'static str, start_proxy: StartProxy) {
     stored.extend(successors.into_iter().flat_map(stop));
 
     for history in &histories {
-        // A client may have moved to the replica that was restarted second.
-        let codes = &history.close_codes;
-        assert!(
-            codes == &[Some(RESTART)] || codes == &[Some(RESTART); 2],
-            "{codes:?}"
-        );
+        // How often a client is told to reconnect depends on timing. It may move to the replica
+        // that is restarted second, or reach the stopping one again on a connection that the proxy
+        // keeps.
+        let mut codes = history.close_codes.clone();
+        codes.dedup();
+        assert_eq!(codes, [Some(RESTART)]);
     }
     let mut sent: Vec<_> = histories
         .into_iter()
