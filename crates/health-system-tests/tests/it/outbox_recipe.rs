@@ -122,7 +122,7 @@ async fn a_long_lock_repeats_no_mail_and_keeps_only_one_connection() {
     let waiting = "SELECT FROM pg_locks WHERE NOT granted";
     until_found(&client, &format!("{waiting} OFFSET 1")).await;
     stop(replica).await;
-    assert!(log.text().contains("failed to update"), "{}", log.text());
+    assert!(log.text().contains("failed to delete"), "{}", log.text());
     assert_eq!(client.query(waiting, &[]).await.unwrap().len(), 1);
 
     client.batch_execute("COMMIT").await.unwrap();

@@ -176,7 +176,7 @@ pub(super) fn locked_outbox(launcher: &Launcher) -> Traffic {
     let responses = std::thread::scope(|scope| {
         scope.spawn(|| execute(port, &migration));
         sleep(Duration::from_secs(80));
-        outbox.use_while_degraded("failed to update the outbox")
+        outbox.use_while_degraded("failed to claim a mail")
     });
     outbox.recover(responses)
 }
